@@ -85,6 +85,30 @@ export function warningsOfShare(rows: readonly Pick<StatusRow, "warnings">[], sh
   return [...all].flatMap((text) => (text.startsWith(prefix) ? [text.slice(prefix.length)] : []));
 }
 
+/** What a user's removal would end: a sentence for each export that acts as the user, and each share that names the user. */
+export async function dependentsOf(cluster: AskedCluster, user: string): Promise<string[]> {
+  const [{ shares }, { users }] = await Promise.all([
+    askAny(cluster, "ListShares", { stale: false }),
+    askAny(cluster, "ListUsers", { id: user, stale: false }),
+  ]);
+  const [found] = users;
+  if (found === undefined) return [];
+  const plain = (text: string) => text.normalize("NFC").toLowerCase();
+  return shares.flatMap(({ name, settings }) => {
+    const share = JSON.parse(settings) as { nfs?: NfsExport[]; users?: string[]; writers?: string[] };
+    const networks = (share.nfs ?? []).flatMap(({ from, as }) =>
+      plain(as) === plain(`user:${found.name}`) ? [from] : [],
+    );
+    const lists = (["users", "writers"] as const).filter((list) => share[list]?.includes(found.principal));
+    return [
+      ...(networks.length > 0
+        ? [`NFS clients in ${networks.join(", ")} act as ${found.name}, and lose the share`]
+        : []),
+      ...(lists.length > 0 ? [`${found.name} is among its ${lists.join(" and ")}`] : []),
+    ].map((text) => `share ${name}: ${text}`);
+  });
+}
+
 /** Every node that responds must accept the change before it is made. Returns the nodes that have not followed after `waitMs`. */
 export async function applyShareChange(
   given: AskedCluster,
@@ -104,7 +128,7 @@ export async function applyShareChange(
   const { warnings } = await askInTurn(cluster, "ChangeShare", request);
   for (const warning of warnings) warn(warning);
   if (silent.length > 0) warn(`not checked at ${silent.join(", ")}, which will apply the change later`);
-  return action === "set" ? [] : untilApplied(cluster, request.name, action === "add", waitMs);
+  return action === "set" ? [] : untilApplied(cluster, request.name, action !== "remove", waitMs);
 }
 
 /** A node's error begins `share NAME at NODE: FIELD`. */

@@ -1,4 +1,4 @@
-import { accessSync, constants, existsSync, realpathSync, statSync } from "node:fs";
+import { accessSync, constants, existsSync, readFileSync, realpathSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import { ClusterAccounts } from "../auth/accounts.js";
 import { type ReadUsers, readUsersFileSync } from "../auth/users/read-file.js";
@@ -13,6 +13,8 @@ import { Certificates } from "./certificates.js";
 import { type ConfigSources, loadConfig, type NodeConfig } from "./config.js";
 import { dataDirectoryProblem, storeProblem } from "./data-directory.js";
 import { AccountCheck, ANONYMOUS } from "./principals.js";
+import { definitionsFile } from "./shares/definitions-copy.js";
+import { idleShareSettings, unappliedShareSettings } from "./shares/unapplied.js";
 import { type ExportUsers, exportWarnings } from "./shares/nfs-exports.js";
 import { withoutOverlaps } from "./shares/overlap.js";
 import { STDOUT } from "../runtime/log-sink.js";
@@ -51,6 +53,8 @@ export function checkedConfig(sources: ConfigSources): readonly string[] {
     ...(data === null ? [] : [`data directory ${config.data}: ${data}`]),
     ...withheld.map(({ why }) => why),
     ...namedAlike(config),
+    ...hiddenByCluster(config),
+    ...idleShareSettings(config.shares),
     ...auditProblem(config),
     ...(users?.latin1
       ? [
@@ -65,6 +69,21 @@ export function checkedConfig(sources: ConfigSources): readonly string[] {
     ...openToAnybody(config),
   ];
   return [...lines, ...warnings.map((warning) => `warning: ${warning}`)];
+}
+
+/** By the definitions that the node has last seen. */
+function hiddenByCluster(config: NodeConfig): string[] {
+  const file = definitionsFile(config.data);
+  try {
+    const records = JSON.parse(readFileSync(file, "utf8")) as { name: string; definition: string }[];
+    return unappliedShareSettings(config.shares, config.shares, records, config);
+  } catch (error) {
+    // A data directory that this user cannot enter has its own warning.
+    if (!existsSync(file)) return [];
+    return [
+      `the cluster stores settings of shares that may hide this file's, and ${file} cannot be read: ${(error as Error).message}`,
+    ];
+  }
 }
 
 function exportUsers({ cluster }: NodeConfig, { users }: ReadUsers): ExportUsers {

@@ -80,6 +80,14 @@ export class AccountCheck {
     });
   }
 
+  /** Without `tls` a bare name can be no certificate's, so it stands for the user or group of that name. */
+  completed(entry: string): string {
+    if (this.config.tls || entry === ANONYMOUS || entry.includes(":") || isQualified(entry)) return entry;
+    if (this.principals.has(entry)) return entry;
+    const group = this.groups.has(groupKey(entry)) ? `group:${entry}` : entry;
+    return this.users.get(plainName(entry))?.principal ?? group;
+  }
+
   /** A line for each doubtful entry in any list of a configuration. */
   warnings({ shares, tls, domain, console }: Lists): string[] {
     const lines = (where: string, list: readonly string[]) =>

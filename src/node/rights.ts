@@ -15,9 +15,21 @@ import type { v1 } from "../wire/index.js";
 import { quoted } from "../wire/shell.js";
 import { type ConfigSources, loadConfig, type NodeConfig } from "./config.js";
 import { AccountCheck, isQualified, type Lists } from "./principals.js";
+import { changedSettings } from "./changed-settings.js";
+import { fieldsWith } from "./schema/share.js";
+import { copyDefinitions } from "./shares/definitions-copy.js";
+import { idleShareSettings, unappliedShareSettings } from "./shares/unapplied.js";
 import { exportWarnings, principalOfAccount } from "./shares/nfs-exports.js";
 import { type Aliases, aliasesOf } from "./shares/overlap.js";
-import { type Catalog, catalogOf, type Host, REMOVED, type Share } from "./shares/share-catalog.js";
+import {
+  type Catalog,
+  catalogOf,
+  differences,
+  type Host,
+  REMOVED,
+  type Share,
+  withFields,
+} from "./shares/share-catalog.js";
 import { rightsDigest, rightsOf } from "./shares/share-settings.js";
 
 /** The part of a configuration that says who may do what. */
@@ -28,11 +40,17 @@ interface Rules {
 }
 
 /**
- * Who may do what, as the configuration file says now: `users`, `writers`, `networks`, `encrypt`, `hidden` and `nfs` of the shares,
- * `tls.operators`, `console.operators`. Shares that operators have defined in the cluster win over the file. Ask at each use, and keep no copy.
+ * Who may do what, as the configuration file says now: the fields of the shares that take effect at a reload, `tls.operators` and
+ * `console.operators`. Shares that operators have defined in the cluster win over the file. Ask at each use, and keep no copy.
  */
 export class Rights {
   private rules: Rules;
+  private readonly atStart: NodeConfig;
+  /** The file as it was last read, whether that is in force or not. */
+  private written: NodeConfig;
+  /** By name: the shares as this node has opened them. */
+  private readonly opened = new Map<string, Share>();
+  private copying = Promise.resolve();
   private records: readonly v1.IShareRecord[] = [];
   private inForce: Catalog;
   private readonly host: Host;
@@ -78,6 +96,7 @@ export class Rights {
       this.accounts.refresh();
       this.doubts = null;
     });
+    this.written = this.atStart = structuredClone(config);
     this.hasTls = tls !== undefined;
     this.nfs = config.nfs;
     this.rules = { shares, operators: tls?.operators, consoleOperators: console?.operators ?? [] };
@@ -110,12 +129,26 @@ export class Rights {
       if (definitions(shares) === definitions(this.records)) return;
       this.records = shares;
       this.apply();
+      this.copyRecords();
     };
     replica.onEvents((events) => {
       if (events.some(({ kind }) => kind === EventKind.share)) changed();
     });
     replica.onResync(changed);
     changed();
+    if (this.records.length === 0) this.copyRecords();
+  }
+
+  private copyRecords(): void {
+    if (this.sources === null) return;
+    this.copying = this.copying
+      .then(() => copyDefinitions(this.atStart.data, this.records))
+      .catch((error: unknown) =>
+        this.log.warn(
+          { error: String(error) },
+          "holdfast node --check will not know which shares the cluster stores",
+        ),
+      );
   }
 
   get catalog(): Catalog {
@@ -124,6 +157,10 @@ export class Rights {
 
   /** Looks where the directories of a share lead, once its storage is there. Resolves with why it is withheld; empty if it is not. */
   async locate(share: Share): Promise<string> {
+    const isPending = (present: Share) =>
+      present.name === share.name && differences(present, share, fieldsWith("open")).length > 0;
+    this.opened.set(share.name, share);
+    if (this.inForce.shares.some(isPending)) this.apply();
     const aliases = await aliasesOf([share]);
     const known = this.aliases.get(share.name) ?? [];
     this.aliases.set(share.name, aliases);
@@ -165,13 +202,26 @@ export class Rights {
     return new AccountCheck(this.lists, { members, source: "the cluster", awaitsOperators: true });
   }
 
-  /** Shares that are withheld, and entries of lists that may not mean what they seem to. */
+  /** Shares that are withheld, entries of lists that may not mean what they seem to, and settings that have no effect. */
   get warnings(): readonly string[] {
     this.doubts ??= [
       ...this.accountCheck().warnings(this.lists),
       ...this.exportWarnings(this.inForce.shares),
+      ...idleShareSettings(this.inForce.shares),
+      ...this.unapplied(),
     ];
-    return [...this.inForce.warnings, ...this.doubts];
+    return [...new Set([...this.inForce.warnings, ...this.doubts])];
+  }
+
+  /** What the file says, and is not in force. */
+  private unapplied(): string[] {
+    const changed = changedSettings(this.atStart, this.written);
+    return [
+      ...unappliedShareSettings(this.written.shares, this.rules.shares, this.records, this.host),
+      ...(changed.length === 0
+        ? []
+        : [`the change of ${changed.join(", ")} takes effect when the node restarts`]),
+    ];
   }
 
   /** Judges NFS exports by the users that there are now. */
@@ -243,7 +293,16 @@ export class Rights {
       );
     }
     this.trouble = "";
+    const known = this.unapplied();
+    this.written = fresh;
+    this.doubts = null;
+    const before = textOf(this.rules);
+    const digest = this.digest;
     this.take(fresh);
+    const warnings = this.unapplied().filter((warning) => !known.includes(warning));
+    for (const warning of warnings) this.log.warn({}, warning);
+    if (before !== textOf(this.rules) && (warnings.length === 0 || digest !== this.digest))
+      this.log.info({}, "the permissions in the configuration file have changed, and are in effect");
   }
 
   // A share, `tls` or `console` that has left the file is served until the next start, and must not be open to all meanwhile.
@@ -251,38 +310,25 @@ export class Rights {
     const before = this.rules;
     const rules: Rules = {
       shares: before.shares.map((share) => {
-        const { users, writers, networks, encrypt, hidden, nfs } =
-          shares.find(({ name }) => name === share.name) ?? share;
+        const fresh = shares.find(({ name }) => name === share.name) ?? share;
+        const reloaded = withFields(share, fresh, fieldsWith("reload"));
         // That setting changes only with a restart.
-        const exports = share.continuouslyAvailable === false ? undefined : nfs;
-        return { ...share, users, writers, networks, encrypt, hidden, nfs: exports };
+        return share.continuouslyAvailable === false ? { ...reloaded, nfs: undefined } : reloaded;
       }),
       operators: tls === undefined || !this.hasTls ? before.operators : tls.operators,
       consoleOperators: console?.operators ?? before.consoleOperators,
     };
     if (textOf(rules) === textOf(before)) return;
     this.rules = rules;
-    const hidden = rules.shares.filter(
-      (share, at) =>
-        this.records.some(({ name, definition }) => name === share.name && definition) &&
-        rightsDigest([share]) !== rightsDigest(before.shares.slice(at, at + 1)),
-    );
-    for (const { name } of hidden)
-      this.log.warn(
-        { next: `holdfast shares set ${quoted(name)}` },
-        `the change to share ${name} in the configuration file has no effect: the cluster stores that share's settings`,
-      );
-    if (hidden.length === 0)
-      this.log.info({}, "the permissions in the configuration file have changed, and are in effect");
     this.apply();
   }
 
   private apply(): void {
     // The path of a share that is added again may lead elsewhere by then.
     for (const { name, definition } of this.records)
-      if (definition === REMOVED) this.aliases.delete(name ?? "");
+      if (definition === REMOVED) for (const known of [this.aliases, this.opened]) known.delete(name ?? "");
     const aliases = new Map([...this.aliases.values()].flatMap((each) => [...each]));
-    this.inForce = catalogOf(this.rules.shares, this.records, this.host, aliases);
+    this.inForce = catalogOf(this.rules.shares, this.records, this.host, aliases, this.opened);
     const { shares, closed } = this.inForce;
     this.judge = rightsOf([...shares, ...closed.map((name) => ({ name, users: [] }))]);
     this.expose();

@@ -98,6 +98,8 @@ const FEATURES = {
   errnoOutcomes: 11,
   /** An NFS export in a share definition may have `readOnly`. */
   readOnlyExports: 11,
+  /** A share's definition can be dropped, and says which of its fields operators have set. */
+  shareResets: 11,
   /** A directory is not renamed if an open file below it would get a path beyond the limits. */
   openPathLimits: 11,
   /** A member that replaces a voter awaits its vote. */

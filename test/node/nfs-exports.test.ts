@@ -94,6 +94,15 @@ describe("NFS exports", () => {
       "the NFS export to 192.0.2.0/24 serves nobody: user:ben is disabled, or not in the users file",
       "the NFS export to 192.0.2.0/25 is never used: 192.0.2.0/24 comes first",
     ]);
+    assert.deepEqual(warnings({ nfs: [ANNA], networks: ["192.0.2.128/25", "198.51.100.0"] }), [
+      "the NFS export to 192.0.2.0/25 serves nobody: it is outside the share's networks (192.0.2.128/25 198.51.100.0)",
+      "198.51.100.0 in networks means one host: write for example 198.51.100.0/24 for a network, or 198.51.100.0/32 for that host",
+    ]);
+    assert.deepEqual(warnings({ nfs: ["0.0.0.0=anna"] }), [
+      "the NFS export to 0.0.0.0 matches no client: write 0.0.0.0/0 for all",
+    ]);
+    for (const networks of [["192.0.2.7"], ["192.0.0.0/16"], ["::ffff:192.0.2.0/120"]])
+      assert.deepEqual(warnings({ nfs: [ANNA, "*=anna"], networks }), []);
   });
 
   describe("at a running node", () => {

@@ -71,7 +71,33 @@ describe("the rights in the configuration file", () => {
     write(withRights(["user:ben"], ["alice"]));
     await rights.reload();
     assert.deepEqual(inForce(), BEFORE);
-    assert.match(lines.join("\n"), /^the change to share plans in the configuration file has no effect.*$/);
+    assert.match(lines.join("\n"), /^share plans: the configuration file has no effect on users, .*$/m);
+  });
+
+  it("come with a warning of each other change, until the file has it no more", async () => {
+    const base = withRights(["user:anna"], ["alice"]);
+    const [plans] = base.shares;
+    const warningsAfter = async (config: object) => {
+      write(config);
+      await rights.reload();
+      return rights.warnings.filter((warning) => /restarts|no effect/.test(warning));
+    };
+    const shares = [
+      { ...plans, acls: true, hidden: true, leases: "all", streams: false },
+      { name: "new", path: "/new" },
+    ];
+    assert.deepEqual(
+      await warningsAfter({ ...base, shares, logLevel: "debug", smb: { listen: "127.0.0.1:445" } }),
+      [
+        "share plans: the change of acls takes effect when the node restarts",
+        "share new: it is new in the configuration file, and is served once the node restarts",
+        "the change of smb, logLevel takes effect when the node restarts",
+      ],
+    );
+    assert.deepEqual(await warningsAfter({ ...base, shares: [] }), [
+      "share plans: it has left the configuration file, and is served until the node restarts",
+    ]);
+    assert.deepEqual(await warningsAfter(withRights(["user:ben"], ["bob"])), []);
   });
 
   it("stay while the file is broken or gone, which is told", async () => {

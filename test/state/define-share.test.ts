@@ -73,6 +73,23 @@ describe("an operator's definition of a share", () => {
     assert.deepEqual(record(world), ["{}", true, ""]);
   });
 
+  it("is dropped from version 11 on, by a caller that knows it, and the files of nodes count again", () => {
+    const drop = (replaces: string) => ({
+      defineShare: { share: { name: "ca" }, replaces, dropsDefinition: true },
+    });
+    for (const level of [10, 11]) {
+      const world = new World({ level });
+      world.ok({ defineShare: { share: { name: "ca", uid: "one" } } });
+      world.ok(define("{}"));
+      assert.equal(
+        world.run(drop("other")).error?.code,
+        level === 11 ? ErrorCode.PRECONDITION_FAILED : undefined,
+      );
+      world.ok(drop("{}"));
+      assert.deepEqual(record(world), level === 11 ? ["", false, "one"] : ["{}", true, "one"]);
+    }
+  });
+
   it("is ignored below level 5, as older programs ignore it", () => {
     const world = new World({ level: 4 });
     world.ok({ defineShare: { share: { name: "ca", uid: "one" } } });

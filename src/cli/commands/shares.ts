@@ -108,21 +108,31 @@ export function settingsFrom(flags: SettingFlags): Record<string, unknown> {
   return Object.fromEntries(settings);
 }
 
-/** `holdfast shares add`, `set` and `remove`. */
+/** `holdfast shares add`, `set`, `reset` and `remove`. */
 export async function changeShare(
   context: CliContext,
-  action: "add" | "set" | "remove",
+  action: "add" | "set" | "reset" | "remove",
   name: string,
-  settings: Record<string, unknown> = {},
+  flags: SettingFlags = {},
+  path?: string,
 ): Promise<number> {
+  const settings = settingsFrom(flags);
+  if (path !== undefined && "path" in settings) throw usageError("the path is given twice", "give it once");
+  if (path !== undefined) settings["path"] = path;
+  const labels = Object.fromEntries(LISTS.flatMap((field) => (flags[field] ? [[field, `--${field}`]] : [])));
   if (action === "set" && Object.keys(settings).length === 0)
     throw usageError(
       `shares set ${name} changes nothing`,
       "add --users, --writers, --networks, --nfs or --set FIELD=VALUE",
     );
   const warn = (warning: string) => context.say(`warning: ${warning}`);
-  const lagging = await applyShareChange(context, { action, name, settings }, warn, SERVED_WITHIN_MS);
-  const outcome = { add: "added", set: "changed", remove: "removed; its files stay on the storage" }[action];
+  const lagging = await applyShareChange(context, { action, name, settings, labels }, warn, SERVED_WITHIN_MS);
+  const outcome = {
+    add: "added",
+    set: "changed",
+    reset: "follows the configuration file again",
+    remove: "removed; its files stay on the storage",
+  }[action];
   printResponse(context, { kind: "ShareChange", share: name, action, lagging }, `share ${name} ${outcome}`);
   if (lagging.length === 0) return EXIT.ok;
   context.say(`not in effect yet at ${lagging.join(", ")}. Next: holdfast status`);

@@ -5,9 +5,12 @@ import { hashPassword, ntHash, tokenDigest } from "../../auth/users/passwords.js
 import { readUsersFileSync } from "../../auth/users/read-file.js";
 import { recordOf } from "../../auth/users/records.js";
 import { checkGroup, checkLabel, checkName, checkSid } from "../../auth/users/users-file.js";
+import { dependentsOf } from "../../admin/shares.js";
+import { HoldfastError } from "../../wire/errors.js";
 import { limits } from "../../wire/limits.js";
 import type { CliContext } from "../context.js";
-import { EXIT } from "../exit-codes.js";
+import { consent } from "../ask.js";
+import { EXIT, exitCodeOf } from "../exit-codes.js";
 import { type Column, printResponse, printListing } from "../output.js";
 import { requestedBy } from "./schedule.js";
 import { newPassword } from "./users-password.js";
@@ -79,9 +82,23 @@ export async function setSid(context: CliContext, name: string, sid: string, fil
 }
 
 /** `holdfast users remove NAME`. */
-export async function removeUser(context: CliContext, name: string, file?: string): Promise<number> {
+export async function removeUser(
+  context: CliContext,
+  name: string,
+  { users: file, yes = false }: { readonly users?: string; readonly yes?: boolean },
+): Promise<number> {
+  const dependents = file === undefined ? await dependentsOf(context, name).catch(ofOlderNodes) : [];
+  for (const line of dependents) context.say(`warning: ${line}`);
+  // Scripts go on, as they are not asked for a user without dependents either.
+  if (dependents.length > 0 && process.stdin.isTTY) await consent(`Remove ${name}?`, yes);
   await userStore(context, file).remove(name);
   return EXIT.ok;
+}
+
+/** Nodes of the first releases list no shares. Only a cluster that cannot be reached ends the command here. */
+function ofOlderNodes(error: unknown): string[] {
+  if (exitCodeOf(HoldfastError.from(error)) === EXIT.unavailable) throw error;
+  return [];
 }
 
 /** `holdfast users import FILE`. Run again, it goes on where it was stopped. */

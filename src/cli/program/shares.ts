@@ -28,7 +28,7 @@ export function addShares(program: Command): void {
     does: "List, add, change or remove shares, without a restart",
     globals: "cluster+output",
     notes:
-      "Changes are stored in the cluster. They hide the share's entry in the nodes' configuration files.",
+      "Changes are stored in the cluster. They hide the share's entry in the nodes' configuration files,\nuntil holdfast shares reset. holdfast status names the fields that differ.",
   });
   addCommand(
     shares,
@@ -42,10 +42,9 @@ export function addShares(program: Command): void {
       examples: ["holdfast shares add plans --users user:anna,user:ben --writers user:anna"],
     }),
   ).action(
-    action<[string, string | undefined, SettingFlags]>(async (context, name, path, flags) => {
-      const { changeShare, settingsFrom } = await commands();
-      return changeShare(context, "add", name, { path, ...settingsFrom(flags) });
-    }),
+    action<[string, string | undefined, SettingFlags]>(async (context, name, path, flags) =>
+      (await commands()).changeShare(context, "add", name, flags, path),
+    ),
   );
   withSettings(
     addCommand(shares, "set <name>", {
@@ -58,10 +57,15 @@ export function addShares(program: Command): void {
       ],
     }),
   ).action(
-    action<[string, SettingFlags]>(async (context, name, flags) => {
-      const { changeShare, settingsFrom } = await commands();
-      return changeShare(context, "set", name, settingsFrom(flags));
-    }),
+    action<[string, SettingFlags]>(async (context, name, flags) =>
+      (await commands()).changeShare(context, "set", name, flags),
+    ),
+  );
+  addCommand(shares, "reset <name>", {
+    does: "Give a share back to the configuration file: drop its changes, or undo its removal",
+    examples: ["holdfast shares reset plans"],
+  }).action(
+    action<[string]>(async (context, name) => (await commands()).changeShare(context, "reset", name)),
   );
   addCommand(shares, "remove <name>", {
     does: "Remove a share that has no open files; its directory stays",

@@ -86,11 +86,14 @@ export function addUsers(program: Command): void {
   addCommand(users, "remove <name>", {
     does: "Remove a user and close their sessions",
     examples: ["holdfast users remove alice"],
+    notes:
+      "It first names the NFS exports and shares that depend on the user. If there are any, it asks at a terminal.",
   })
     .addOption(file())
+    .option("--yes", "do not ask for confirmation")
     .action(
-      action<[string, FileOption]>(async (context, name, o) =>
-        (await commands()).removeUser(context, name, o.users),
+      action<[string, FileOption & { yes?: boolean }]>(async (context, name, o) =>
+        (await commands()).removeUser(context, name, o),
       ),
     );
 }

@@ -122,15 +122,13 @@ export const shareSchema = z.strictObject({
   leases: z
     .enum(["all", "read"])
     .default("all")
-    .describe(
-      "What clients may cache: reads, writes and open handles, or reads alone. The node that starts last decides for the cluster.",
-    ),
+    .describe("What clients may cache: reads, writes and open handles, or reads alone."),
   continuouslyAvailable: z
     .boolean()
     .optional()
     .describe(
       "`false`, for office documents: only WebDAV locks are persistent handles, so a client that has vanished blocks no other, " +
-        "and other handles close when their node fails. SMB writes are synced only on request, and most closes wait for no commit. Default: `true`. The node that starts last decides for the cluster.",
+        "and other handles close when their node fails. SMB writes are synced only on request, and most closes wait for no commit. Default: `true`.",
     ),
   sizeBytes: z
     .number()
@@ -147,6 +145,48 @@ export const shareSchema = z.strictObject({
     .max(limits.handleTimeoutMsMax)
     .optional()
     .describe(
-      `How long a handle waits for its client to reconnect, unless the client requests a timeout. Default: ${limits.handleTimeoutMsDefault}, and ${limits.smbHandleTimeoutMsDefault} for an SMB persistent handle. The node that starts last decides for the cluster.`,
+      `How long a handle waits for its client to reconnect, unless the client requests a timeout. Default: ${limits.handleTimeoutMsDefault}, and ${limits.smbHandleTimeoutMsDefault} for an SMB persistent handle.`,
     ),
 });
+
+export type ShareField = keyof typeof shareSchema.shape;
+
+/** When a change of a field takes effect, in the words of the manual. */
+export const EFFECTS = {
+  reload: "At once, whether the file or `holdfast shares set` changes it.",
+  restart: "From the file, when the node restarts. From `holdfast shares set`, at once.",
+  lastStart:
+    "From the file, when the node restarts; the node that starts last decides for the cluster. From `holdfast shares set`, at once.",
+  open: "When the node opens the share: at its start, or at `holdfast shares add`. `holdfast shares set` cannot change it.",
+  host: "When the node restarts. Each node takes it from its own file, also after `holdfast shares set`.",
+} as const;
+
+export const TAKES_EFFECT: Readonly<Record<ShareField, keyof typeof EFFECTS>> = {
+  name: "host",
+  path: "host",
+  adopt: "host",
+  acceptIncoherent: "restart",
+  acceptOverlap: "restart",
+  acls: "restart",
+  accessBasedEnumeration: "restart",
+  acceptSambaAcls: "restart",
+  users: "reload",
+  writers: "reload",
+  networks: "reload",
+  encrypt: "reload",
+  hidden: "reload",
+  nfs: "reload",
+  offlineFiles: "restart",
+  streams: "open",
+  snapshots: "open",
+  followSymlinks: "open",
+  leases: "lastStart",
+  continuouslyAvailable: "lastStart",
+  sizeBytes: "restart",
+  handleTimeoutMs: "lastStart",
+};
+
+export const SHARE_FIELDS = Object.keys(TAKES_EFFECT) as readonly ShareField[];
+
+export const fieldsWith = (effect: keyof typeof EFFECTS): ShareField[] =>
+  SHARE_FIELDS.filter((field) => TAKES_EFFECT[field] === effect);

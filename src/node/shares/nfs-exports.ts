@@ -2,7 +2,7 @@
 import type { Identity } from "../../auth/identity.js";
 import type { User } from "../../auth/users/users-file.js";
 import { Networks, parseNetwork } from "../../wire/networks.js";
-import type { NfsExport } from "../../wire/typed-values.js";
+import { listText, type NfsExport } from "../../wire/typed-values.js";
 import { ANONYMOUS } from "../principals.js";
 import type { Share } from "./share-catalog.js";
 import { rightsOf } from "./share-settings.js";
@@ -24,7 +24,7 @@ export function principalOfAccount(account: string, find: FindUser): string | nu
   return user && (user.ntHash || user.password || user.tokens.length > 0) ? user.principal : null;
 }
 
-/** A line for each export that does not do what it seems to. */
+/** A line for each export, and each entry of `networks`, that does not do what it seems to. */
 export function exportWarnings(
   { shares, nfs }: { readonly shares: readonly Share[]; readonly nfs?: object | undefined },
   users: ExportUsers | null,
@@ -32,23 +32,46 @@ export function exportWarnings(
   return shares.flatMap((share) => {
     const exports = share.nfs ?? [];
     const doubts = exports.flatMap((each, i) => {
-      const why = shadowOf(each, exports.slice(0, i)) || (users ? accountDoubt(share, each, users) : "");
+      const why =
+        shadowOf(each, exports.slice(0, i)) ||
+        singleHostDoubt(each.from) ||
+        outsideDoubt(share, each) ||
+        (users ? accountDoubt(share, each, users) : "");
       return why === "" ? [] : [`the NFS export to ${each.from} ${why}`];
     });
+    for (const network of share.networks ?? [])
+      if (singleHostDoubt(network) !== "") doubts.push(`${network} in networks ${singleHostDoubt(network)}`);
     if (exports.length > 0 && nfs === undefined) doubts.push("it has NFS exports, and nfs.listen is not set");
     return doubts.map((doubt) => `share ${share.name}: ${doubt}`);
   });
 }
 
-function shadowOf({ from }: NfsExport, earlier: readonly NfsExport[]): string {
-  const { address = "", bits = 0 } = parseNetwork(from) ?? {};
-  const wider = earlier.find(
-    (each) =>
-      each.from.includes(":") === from.includes(":") &&
-      (parseNetwork(each.from)?.bits ?? 0) <= bits &&
-      new Networks([each.from]).includes(address),
+/** Whether all addresses of one network are in another. */
+function isPartOf(inner: string, outer: string): boolean {
+  const hostBits = (text: string) => (text.includes(":") ? 128 : 32) - (parseNetwork(text)?.bits ?? 0);
+  return (
+    hostBits(inner) <= hostBits(outer) && new Networks([outer]).includes(parseNetwork(inner)?.address ?? "")
   );
+}
+
+function shadowOf({ from }: NfsExport, earlier: readonly NfsExport[]): string {
+  const wider = earlier.find((each) => isPartOf(from, each.from));
   return wider === undefined ? "" : `is never used: ${wider.from} comes first`;
+}
+
+/** An address that ends in zero may be a host's, but is more often a network without its prefix length. */
+function singleHostDoubt(address: string): string {
+  if (address === "0.0.0.0" || address === "::") return `matches no client: write ${address}/0 for all`;
+  if (!/(\.0|::)$/.test(address)) return "";
+  const [network, host] = address.includes(":") ? [64, 128] : [24, 32];
+  return `means one host: write for example ${address}/${network} for a network, or ${address}/${host} for that host`;
+}
+
+/** An export to all stands for two, of which `networks` may well admit one. */
+function outsideDoubt({ networks }: Share, { from }: NfsExport): string {
+  if (networks === undefined || (from.endsWith("/0") && networks.length > 0)) return "";
+  if (networks.some((network) => isPartOf(from, network) || isPartOf(network, from))) return "";
+  return `serves nobody: it is outside the share's networks (${listText(networks)})`;
 }
 
 function accountDoubt(share: Share, { as }: NfsExport, users: ExportUsers): string {

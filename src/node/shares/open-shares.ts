@@ -44,6 +44,8 @@ export function monitorFactory(parts: ShareParts): (share: Share) => ShareMonito
   return (share) => {
     const { name, path } = share;
     const current = () => config.shares.find((each) => each.name === name) ?? share;
+    // A node that starts learns of later definitions before it opens the share.
+    let opened = share;
     const register = shareRegister(replica, settingsOf(share));
     return new ShareMonitor({
       node: config.name,
@@ -51,7 +53,8 @@ export function monitorFactory(parts: ShareParts): (share: Share) => ShareMonito
       path,
       runtime,
       async open() {
-        const vfs = await openShare(share, runtime.random, (error) =>
+        if (current().path === path) opened = current();
+        const vfs = await openShare(opened, runtime.random, (error) =>
           parts.fatal(shareFailure(name, path, error)),
         );
         try {
@@ -85,7 +88,7 @@ export function monitorFactory(parts: ShareParts): (share: Share) => ShareMonito
       get hasAcls() {
         return current().acls ?? false;
       },
-      contentRejection: async () => (await parts.located?.(share)) || sambaAclRejection(path, current()),
+      contentRejection: async () => (await parts.located?.(opened)) || sambaAclRejection(path, current()),
     });
   };
 }

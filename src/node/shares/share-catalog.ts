@@ -1,17 +1,21 @@
 import { createHash } from "node:crypto";
 import { isAbsolute } from "node:path";
+import { isDeepStrictEqual } from "node:util";
 import { isWithin } from "../../runtime/is-within.js";
 import { leavesSnapshot, snapshotPattern, subjectOf } from "../../vfs/snapshot-pattern.js";
 import type { v1 } from "../../wire/index.js";
 import { checkShares, type NodeConfig } from "../config.js";
 import { problemOf } from "../schema/problems.js";
-import { shareSchema } from "../schema/share.js";
+import { fieldsWith, type ShareField, shareSchema } from "../schema/share.js";
 import { type Aliases, type Withheld, withoutOverlaps } from "./overlap.js";
 
 export type Share = NodeConfig["shares"][number];
 
 /** The definition of a share that an operator has removed. */
 export const REMOVED = "null";
+
+/** In the definition of a share of the file: the fields that operators have set. The others were copied from the file. */
+export const CHANGED = "$changed";
 
 /** The shares of a node: those of its file, and above them those that operators have defined in the cluster. */
 export interface Catalog {
@@ -27,11 +31,13 @@ export interface Catalog {
 /** What a node's configuration says about the shares that operators define. */
 export type Host = Pick<NodeConfig, "shareRoots" | "domain">;
 
+/** `opened`: the shares as this node has opened them, by name. They keep the fields that only an open reads. */
 export function catalogOf(
   inFile: readonly Share[],
   records: readonly v1.IShareRecord[],
   host: Host,
   aliases?: Aliases,
+  opened: ReadonlyMap<string, Share> = new Map(),
 ): Catalog {
   const shares = new Map(inFile.map((share) => [share.name, share]));
   const closed: string[] = [];
@@ -55,10 +61,50 @@ export function catalogOf(
     shares.delete(name);
     closed.push(name);
   }
+  for (const [name, share] of shares) {
+    const asOpened = opened.get(name);
+    if (asOpened?.path !== share.path) continue;
+    const pending = differences(share, asOpened, fieldsWith("open"));
+    if (pending.length > 0) shares.set(name, withFields(share, asOpened, pending));
+    warnings.push(...restartWarning(name, pending));
+  }
   const { served, withheld } = withoutOverlaps([...shares.values()], aliases);
   closed.push(...withheld.map(({ share }) => share.name));
   warnings.push(...withheld.map(({ why }) => why));
   return { shares: served, withheld, closed, problems, warnings };
+}
+
+/** A share with some fields of another. */
+export function withFields(share: Share, other: Share, fields: readonly ShareField[]): Share {
+  return { ...share, ...Object.fromEntries(fields.map((field) => [field, other[field]])) };
+}
+
+/** Values that mean the same as an unset field, where that is not false. */
+const DEFAULTS: Partial<Share> = {
+  continuouslyAvailable: true,
+  leases: "all",
+  offlineFiles: "none",
+  nfs: [],
+};
+
+export const isDefault = (share: Share, field: ShareField): boolean =>
+  share[field] === undefined || isDeepStrictEqual(share[field], DEFAULTS[field] ?? false);
+
+/** Those of the fields in which two shares mean something else. */
+export function differences(a: Share, b: Share, fields: readonly ShareField[]): ShareField[] {
+  const meaning = (share: Share, field: ShareField): unknown => {
+    const value = share[field];
+    if (isDefault(share, field)) return undefined;
+    if (field === "nfs") return share.nfs?.map((each) => ({ ...each, readOnly: !!each.readOnly }));
+    return Array.isArray(value) ? new Set<unknown>(value) : value;
+  };
+  return fields.filter((field) => !isDeepStrictEqual(meaning(a, field), meaning(b, field)));
+}
+
+export function restartWarning(share: string, fields: readonly ShareField[]): string[] {
+  return fields.length === 0
+    ? []
+    : [`share ${share}: the change of ${fields.join(", ")} takes effect when the node restarts`];
 }
 
 const hasOwnPath = (definition: string) => (JSON.parse(definition) as Partial<Share>).path !== undefined;
@@ -90,7 +136,7 @@ export function definedShare(
   inFile: Share | undefined,
   { shareRoots: roots, domain }: Host,
 ): Share {
-  const fields = JSON.parse(definition) as Partial<Share>;
+  const { [CHANGED]: _, ...fields } = JSON.parse(definition) as Partial<Share> & { [CHANGED]?: unknown };
   if (fields.path === undefined && inFile === undefined)
     throw new Error("it is not in this node's configuration file");
   const raw = {

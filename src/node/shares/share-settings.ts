@@ -8,6 +8,7 @@ import type { Runtime } from "../../runtime/index.js";
 import { supports } from "../../state/index.js";
 import type { v1 } from "../../wire/index.js";
 import type { NodeConfig } from "../config.js";
+import { fieldsWith } from "../schema/share.js";
 
 type Share = NodeConfig["shares"][number];
 
@@ -69,7 +70,9 @@ export function settingDoubts({ config, replica }: Pick<SettingsParts, "config" 
     .filter((share) => !isInForce(replica, settingsOf(share)))
     .map(
       ({ name }) =>
-        `share ${name}: leases, continuouslyAvailable or handleTimeoutMs differ on another node, which started later: ` +
+        `share ${name}: ${fieldsWith("lastStart")
+          .join(", ")
+          .replace(/,(?= \w+$)/, " or")} differ on another node, which started later: ` +
         "make the configurations the same and restart the nodes",
     );
 }

@@ -19,14 +19,17 @@ import type { Rights } from "../rights.js";
 import { aliasesOf, overlapOf } from "./overlap.js";
 import { quoted } from "../../wire/shell.js";
 import { isInUse } from "./served-shares.js";
-import { definedShare, REMOVED, type Share, snapshotsRejection } from "./share-catalog.js";
+import { idleShareSettings } from "./unapplied.js";
+import { problemOf } from "../schema/problems.js";
+import { fieldsWith, shareSchema } from "../schema/share.js";
+import { CHANGED, definedShare, REMOVED, type Share, snapshotsRejection } from "./share-catalog.js";
 import { settingsOf } from "./share-settings.js";
 
 /** What the calls about shares stand on. */
 export interface SharesAdminParts {
   readonly config: Pick<NodeConfig, "name" | "shareRoots" | "domain" | "fence">;
   readonly replica: Pick<Replica, "state" | "propose" | "readBarrier">;
-  readonly rights: Pick<Rights, "catalog" | "sharesInFile" | "accountCheck" | "exportWarnings">;
+  readonly rights: Pick<Rights, "catalog" | "sharesInFile" | "accountCheck" | "exportWarnings" | "warnings">;
   readonly clock: Clock;
   readonly timeoutMs: number;
 }
@@ -35,6 +38,7 @@ export interface SharesAdminParts {
 const NEWER_FIELDS = ["networks", "encrypt", "hidden", "acceptOverlap", "offlineFiles", "nfs"] as const;
 /** All definitions are in one record of the state, which each change writes whole. */
 export const DEFINITIONS_BYTES_MAX = 512 * 1024;
+const SEE_FIELDS = "see shares in docs/reference/configuration.md";
 
 const invalid = (message: string, next: string) =>
   new HoldfastError(ErrorCode.INVALID_ARGUMENT, message, { next });
@@ -75,6 +79,7 @@ class SharesAdmin {
     if (!supports(replica.state.cluster(), "shareDefinitions"))
       throw notNow("some nodes are too old to change shares while they run", "holdfast upgrade");
     const name = (request.name ?? "").normalize("NFC");
+    if (request.action === "reset") return this.reset(name, !!request.checkOnly, deadlineMs);
     const replaces = this.definitionOf(name);
     const isNew = request.action === "add";
     const definition = this.changed(name, request);
@@ -88,9 +93,15 @@ class SharesAdmin {
     )
       throw notNow(`share ${name}: some nodes are too old for read-only exports`, "holdfast upgrade");
     const warnings =
-      share === undefined ? [] : [...this.checkLists(share), ...this.parts.rights.exportWarnings([share])];
+      share === undefined
+        ? []
+        : [
+            ...this.checkLists(share),
+            ...this.parts.rights.exportWarnings([share]),
+            ...idleShareSettings([share]),
+          ];
     if (isNew && share) await this.checkDirectory(share);
-    if (share) await this.checkAcls(share);
+    if (share) await this.checkAcls(share, "give that setting with --set FIELD=true");
     if (request.checkOnly) return { warnings };
     const record = { ...(share && settingsOf(share)), name, definition };
     const { error } = await replica.propose(
@@ -101,11 +112,74 @@ class SharesAdmin {
     return { warnings };
   }
 
+  /** Drops the cluster's definition, so that the share is again what the configuration files say. */
+  private async reset(name: string, checkOnly: boolean, deadlineMs: number): Promise<v1.IChangeShareReply> {
+    const { replica, config, rights } = this.parts;
+    if (!supports(replica.state.cluster(), "shareResets"))
+      throw notNow(
+        "some nodes are too old to give a share back to the configuration file",
+        "holdfast upgrade",
+      );
+    const [share, replaces] = [this.inFile(name), this.definitionOf(name)];
+    if (share === undefined)
+      throw invalid(
+        `share ${name} was not in the configuration file of ${config.name} when that node started`,
+        "put it into the file and restart the node; holdfast shares list shows the shares",
+      );
+    if (replaces === "")
+      throw new HoldfastError(ErrorCode.NO_CHANGE, `share ${name} follows the configuration file already`, {
+        next: "holdfast shares list",
+      });
+    const isNew = this.all.find((each) => each.name === name)?.path !== share.path;
+    if (isNew) {
+      this.checkUnused(name);
+      const others = this.all.filter((each) => each.name !== name);
+      const overlap = overlapOf(share, others, await aliasesOf([share, ...others]));
+      if (overlap !== null)
+        throw notNow(`${share.path} at ${config.name} ${overlap}`, "remove that share first");
+    }
+    await this.checkAcls(share, "give that setting in the configuration file, and restart the node");
+    if (checkOnly) return { warnings: [] };
+    const { error } = await replica.propose(
+      { defineShare: { share: settingsOf(share), replaces, isNew, dropsDefinition: true } },
+      { deadlineMs },
+    );
+    if (error) throw HoldfastError.fromDetail(error);
+    return { warnings: rights.warnings.filter((warning) => warning.startsWith(`share ${name}: `)) };
+  }
+
+  private checkUnused(name: string): void {
+    if (isInUse(this.parts.replica.state, name))
+      throw notNow(
+        `share ${name} has open files`,
+        `holdfast shares set ${quoted(name)} --users '' closes them and locks clients out`,
+      );
+  }
+
+  /** The fields of a request. An unknown one is rejected also where it is null. */
+  private given(name: string, settings: string): Record<string, unknown> {
+    const given = fieldsOf(settings);
+    const unknown = shareSchema
+      .safeParse(given)
+      .error?.issues.filter(({ code, path }) => code === "unrecognized_keys" && path.length === 0);
+    if (unknown?.length)
+      throw invalid(`share ${name}: ${problemOf(shareSchema, given, unknown)}`, SEE_FIELDS);
+    const accounts = this.parts.rights.accountCheck();
+    for (const field of ["users", "writers"]) {
+      const entries: unknown = given[field];
+      if (Array.isArray(entries))
+        given[field] = entries.map((entry: unknown) =>
+          typeof entry === "string" ? accounts.completed(entry) : entry,
+        );
+    }
+    return given;
+  }
+
   /** The definition that a request leaves. */
   private changed(name: string, { action, settings }: v1.IChangeShareRequest): string {
     const { replica, config } = this.parts;
     const shares = this.all;
-    const given = fieldsOf(settings ?? "");
+    const given = this.given(name, settings ?? "");
     const before = this.definitionOf(name);
     const isDefined = before !== "" && before !== REMOVED;
     if (action === "add") {
@@ -119,27 +193,29 @@ class SharesAdmin {
     if (present === undefined && !isDefined)
       throw invalid(`there is no share ${name}`, "holdfast shares list");
     if (action === "remove") {
-      if (!isInUse(replica.state, name)) return REMOVED;
-      throw notNow(
-        `share ${name} has open files`,
-        `holdfast shares set ${quoted(name)} --users '' closes them and locks clients out`,
-      );
+      this.checkUnused(name);
+      return REMOVED;
     }
     if (action !== "set")
-      throw invalid(`unknown share action ${JSON.stringify(action)}`, "use add, set or remove");
+      throw invalid(`unknown share action ${JSON.stringify(action)}`, "use add, set, reset or remove");
     if ("path" in given || "name" in given)
       throw invalid("a share keeps its name and path", "remove it, and add it again");
-    // Nodes have opened the share with these.
-    const fixed = ["streams", "snapshots", "followSymlinks"].find((field) => field in given);
+    const inFile = this.inFile(name);
+    const stored = isDefined
+      ? fieldsOf(before)
+      : { ...inFile, ...Object.fromEntries(fieldsWith("host").map((field) => [field, null])) };
+    const isAdded = typeof stored["path"] === "string";
+    const fixed = fieldsWith("open").find((field) => field in given);
     if (fixed !== undefined)
       throw invalid(
         `${fixed} cannot change while the share is served`,
-        `remove the share, and add it with --set ${fixed}=...`,
+        isAdded
+          ? `remove the share, and add it with --set ${fixed}=...`
+          : `set it in the configuration file${isDefined ? `, run holdfast shares reset ${quoted(name)},` : ""} and restart the nodes`,
       );
-    return textOf({
-      ...(isDefined ? fieldsOf(before) : { ...present, name: null, path: null, adopt: null }),
-      ...given,
-    });
+    if (isAdded || !supports(replica.state.cluster(), "shareResets")) return textOf({ ...stored, ...given });
+    const changed = new Set([...((stored[CHANGED] ?? []) as string[]), ...Object.keys(given)]);
+    return textOf({ ...stored, ...given, [CHANGED]: [...changed] });
   }
 
   private checked(name: string, definition: string): Share {
@@ -161,10 +237,7 @@ class SharesAdmin {
       checkNfs({ shares: [share], fence: config.fence });
       return share;
     } catch (error) {
-      throw invalid(
-        `share ${name} at ${config.name}: ${(error as Error).message}`,
-        "see shares in docs/reference/configuration.md",
-      );
+      throw invalid(`share ${name} at ${config.name}: ${(error as Error).message}`, SEE_FIELDS);
     }
   }
 
@@ -224,11 +297,11 @@ class SharesAdmin {
   }
 
   /** ACLs must not silently lose their effect. Other changes leave the storage alone, which may hang. */
-  private async checkAcls(share: Share): Promise<void> {
+  private async checkAcls(share: Share, next: string): Promise<void> {
     const before = this.all.find(({ name }) => name === share.name);
     if (before && before.acls === share.acls && before.acceptSambaAcls === share.acceptSambaAcls) return;
     const why = await sambaAclRejection(share.path, share);
-    if (why !== "") throw notNow(`share ${share.name}: ${why}`, "give that setting with --set FIELD=true");
+    if (why !== "") throw notNow(`share ${share.name}: ${why}`, next);
   }
 
   /** Also those that are withheld. */

@@ -32,7 +32,7 @@ export function initCluster(tx: Tx, command: Decoded<v1.IInitCluster>): v1.IComm
     if (result.error) return result;
   }
   for (const share of command.shares) {
-    const result = defineShare(tx, { share, replaces: "", isNew: false });
+    const result = defineShare(tx, { share, replaces: "", isNew: false, dropsDefinition: false });
     if (result.error) return result;
   }
   tx.emit(EventKind.cluster, "", `cluster ${cluster.r.clusterId} initialised`);
@@ -79,7 +79,8 @@ export function defineShare(tx: Tx, command: Decoded<v1.IDefineShare>): v1.IComm
       `share ${given.name} is ${known?.uid || "nothing"} on record, not ${command.replaces || "nothing"}`,
     );
   const ofStorage = !!given.uid || !!given.fileIds;
-  const byOperator = !!given.definition && !ofStorage && tx.has("shareDefinitions");
+  const drops = command.dropsDefinition && tx.has("shareResets");
+  const byOperator = (drops || !!given.definition) && !ofStorage && tx.has("shareDefinitions");
   if (byOperator && (known?.definition ?? "") !== command.replaces)
     return fail(ErrorCode.PRECONDITION_FAILED, `share ${given.name} was changed meanwhile`);
   const definition = byOperator ? given.definition : known?.definition;

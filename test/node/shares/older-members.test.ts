@@ -9,8 +9,10 @@ import { nullLog } from "../../../src/runtime/null.js";
 describe("a change of a share while members of an older release run", () => {
   const member = { name: "n1", raftId: 1, grpc: "127.0.0.1:7401", http: "127.0.0.1:7501" };
 
+  let proposed = "";
+
   /** The error of `shares set`; empty if the change was proposed. */
-  function set(version: number, inFile: object, settings: object): Promise<string> {
+  function set(version: number, inFile: object, settings: object, action = "set"): Promise<string> {
     const shares = [{ name: "plans", path: ".", ...inFile }];
     const config = checkConfig(
       { name: "n1", data: "data", cluster: { id: "c", members: [member] }, shares },
@@ -19,7 +21,7 @@ describe("a change of a share while members of an older release run", () => {
     const replica = {
       state: { cluster: () => ({ level: version, shares: [] }) },
       readBarrier: async () => 0,
-      propose: async () => ({}),
+      propose: async (command: object) => ((proposed = JSON.stringify(command)), {}),
     } as unknown as SharesAdminParts["replica"];
     const parts = {
       config,
@@ -29,7 +31,7 @@ describe("a change of a share while members of an older release run", () => {
       timeoutMs: 1_000,
     };
     const change = shareHandlers(parts)["ChangeShare"] as handleUnaryCall<object, object>;
-    const request = { action: "set", name: "plans", settings: JSON.stringify(settings) };
+    const request = { action, name: "plans", settings: JSON.stringify(settings) };
     return new Promise((resolve) => change({ request } as never, (error) => resolve(error?.details ?? "")));
   }
 
@@ -47,6 +49,15 @@ describe("a change of a share while members of an older release run", () => {
       assert.equal(await set(10, {}, settings), "");
     }
     assert.equal(await set(9, {}, { leases: "read" }), "");
+  });
+
+  it("marks no field as changed, and drops no definition", async () => {
+    for (const version of [10, 11]) {
+      await set(version, {}, { hidden: true });
+      assert.equal(proposed.includes("$changed"), version === 11);
+    }
+    assert.match(await set(10, {}, { $changed: [] }), /there is no field \$changed/);
+    assert.match(await set(10, {}, {}, "reset"), /too old to give a share back/);
   });
 
   it("stores no read-only export, which they would not serve", async () => {

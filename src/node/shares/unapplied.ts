@@ -1,0 +1,79 @@
+/** What a node's configuration file says of its shares, and the node does not do. `status` and `--check` warn of each. */
+import type { v1 } from "../../wire/index.js";
+import { quoted } from "../../wire/shell.js";
+import { SHARE_FIELDS, type ShareField, TAKES_EFFECT } from "../schema/share.js";
+import {
+  catalogOf,
+  CHANGED,
+  differences,
+  type Host,
+  isDefault,
+  REMOVED,
+  restartWarning,
+  type Share,
+} from "./share-catalog.js";
+
+/** `written`: the file as it is now. `loaded`: as far as the node has taken it up. */
+export function unappliedShareSettings(
+  written: readonly Share[],
+  loaded: readonly Share[],
+  records: readonly v1.IShareRecord[],
+  host: Host,
+): string[] {
+  const { shares, withheld } = catalogOf(loaded, records, host);
+  const inForce = new Map(
+    [...shares, ...withheld.map(({ share }) => share)].map((share) => [share.name, share]),
+  );
+  const definitionOf = (name: string) => records.find((record) => record.name === name)?.definition ?? "";
+  const left = loaded.filter(({ name }) => !written.some((share) => share.name === name));
+  return [
+    ...written.flatMap((share) => warningsOf(share, inForce.get(share.name), definitionOf(share.name))),
+    ...left.flatMap(({ name }) =>
+      definitionOf(name) === REMOVED || "path" in JSON.parse(definitionOf(name) || "{}")
+        ? []
+        : [`share ${name}: it has left the configuration file, and is served until the node restarts`],
+    ),
+  ];
+}
+
+function warningsOf(written: Share, inForce: Share | undefined, definition: string): string[] {
+  const { name } = written;
+  const reset = `holdfast shares reset ${quoted(name)}`;
+  if (definition === REMOVED)
+    return [
+      `share ${name}: its entry in the configuration file has no effect, since the share was removed. Next: delete the entry, or ${reset} to serve it again`,
+    ];
+  if (inForce === undefined)
+    return definition === ""
+      ? [`share ${name}: it is new in the configuration file, and is served once the node restarts`]
+      : [];
+  const differing = differences(written, inForce, SHARE_FIELDS);
+  if (definition === "") return restartWarning(name, differing);
+  const stored = JSON.parse(definition) as Partial<Share> & { [CHANGED]?: string[] };
+  const isStored = (field: ShareField) => TAKES_EFFECT[field] !== "host" || field in stored;
+  // What an operator has set, and the file does not mention, is no conflict. What was copied from the file and has left it, is.
+  const isChosen = (field: ShareField) => "path" in stored || !!stored[CHANGED]?.includes(field);
+  const hidden = differing.filter(
+    (field) => isStored(field) && !(isChosen(field) && isDefault(written, field)),
+  );
+  return [
+    ...(hidden.length === 0
+      ? []
+      : [
+          `share ${name}: the configuration file has no effect on ${hidden.join(", ")}, since the cluster stores this share's settings. Next: ${reset} to use the file, or make the two agree`,
+        ]),
+    ...restartWarning(
+      name,
+      differing.filter((field) => !isStored(field)),
+    ),
+  ];
+}
+
+/** Settings that count only together with another. */
+export function idleShareSettings(shares: readonly Share[]): string[] {
+  return shares.flatMap(({ name, acls, accessBasedEnumeration }) =>
+    accessBasedEnumeration && !acls
+      ? [`share ${name}: accessBasedEnumeration has no effect without acls`]
+      : [],
+  );
+}
