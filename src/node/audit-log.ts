@@ -4,6 +4,7 @@ import { text } from "node:stream/consumers";
 import { type Audit, type AuditEntry, entryBelow } from "../runtime/audit.js";
 import type { Clock, Log, PromMeter } from "../runtime/index.js";
 import { LogSink, STDOUT } from "../runtime/log-sink.js";
+import { LineLimit } from "../runtime/line-limit.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { printableJson } from "../wire/format.js";
 import { shorten } from "../wire/text.js";
@@ -14,6 +15,9 @@ import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 export const AUDIT_BUFFER_BYTES_MAX = 4 * 1024 * 1024;
 /** Of one field: a client chooses most of them. No valid path is longer. */
 export const AUDIT_FIELD_MAX = 4096;
+/** Lines in a minute for rejected requests, which cost a client nothing, and so could fill the disk. */
+export const AUDIT_REJECTIONS_PER_ADDRESS = 600;
+const AUDIT_REJECTIONS_MAX = 6_000;
 
 /** Lines of one tree that are buffered at a time, so that a tree of any size fits. */
 const TREE_LINES = 256;
@@ -51,6 +55,7 @@ export function openAuditLog(
 
 export class AuditLog implements Audit {
   private readonly sink: LogSink;
+  private readonly rejections: LineLimit;
   private readonly trees = new Set<Promise<void>>();
   private readonly dropped = (lines: number) => this.parts.meter.count(DROPPED, lines);
 
@@ -59,7 +64,8 @@ export class AuditLog implements Audit {
     private readonly file: string,
     private readonly parts: AuditParts,
   ) {
-    const { meter } = parts;
+    const { clock, meter } = parts;
+    this.rejections = new LineLimit(clock, AUDIT_REJECTIONS_PER_ADDRESS, AUDIT_REJECTIONS_MAX);
     meter.describe(DROPPED, "Audit log lines dropped because the disk could not keep up");
     meter.count(DROPPED, 0);
     this.sink =
@@ -69,7 +75,8 @@ export class AuditLog implements Audit {
   }
 
   note(entry: AuditEntry): void {
-    this.write(entry, this.parts.clock.wallMs());
+    const admitted = entry.result === "refused" ? this.rejections.admit(entry.address) : {};
+    if (admitted !== null) this.write({ ...entry, ...admitted }, this.parts.clock.wallMs());
   }
 
   noteBelow(entry: AuditEntry, paths: readonly string[]): void {

@@ -1,8 +1,8 @@
 import type { Runtime } from "../../runtime/api.js";
+import { LineLimit } from "../../runtime/line-limit.js";
 import { shorten } from "../../wire/text.js";
 
-const WINDOW_MS = 60_000;
-/** Lines in a window. One client cannot use up all of them, and has enough for fail2ban to act. */
+/** Lines in a minute. One client cannot use up all of them, and has enough for fail2ban to act. */
 export const LINES_PER_ADDRESS = 10;
 export const LINES_MAX = 200;
 const NAME_MAX = 80;
@@ -19,33 +19,23 @@ export interface Rejection {
 
 /** Logs rejected logins at a bounded rate. */
 export class RejectionLog {
-  private readonly byAddress = new Map<string, number>();
-  private lines = 0;
-  private omitted = 0;
-  private windowEndMs = -Infinity;
+  private readonly limit: LineLimit;
 
-  constructor(private readonly runtime: Pick<Runtime, "clock" | "log" | "audit">) {}
+  constructor(private readonly runtime: Pick<Runtime, "clock" | "log" | "audit">) {
+    this.limit = new LineLimit(runtime.clock, LINES_PER_ADDRESS, LINES_MAX);
+  }
 
   /** `omitted` in a line counts the rejections since the line before that were not logged. */
   note({ protocol, address, user, reason }: Rejection, message = "login refused"): void {
     this.runtime.audit?.note({ protocol, user, address, action: "login", result: "refused", error: reason });
-    const nowMs = this.runtime.clock.monotonicMs();
-    if (nowMs >= this.windowEndMs) {
-      this.windowEndMs = nowMs + WINDOW_MS;
-      this.lines = 0;
-      this.byAddress.clear();
-    }
-    const own = this.byAddress.get(address) ?? 0;
-    if (own >= LINES_PER_ADDRESS || this.lines >= LINES_MAX) return void (this.omitted += 1);
-    this.byAddress.set(address, own + 1);
-    this.lines += 1;
+    const admitted = this.limit.admit(address);
+    if (admitted === null) return;
     const fields = {
       protocol,
       address: address.replace(/^::ffff:(?=.*\.)/i, ""),
       user: shorten(user, NAME_MAX),
       reason: shorten(reason, REASON_MAX),
     };
-    this.runtime.log.warn(this.omitted === 0 ? fields : { ...fields, omitted: this.omitted }, message);
-    this.omitted = 0;
+    this.runtime.log.warn({ ...fields, ...admitted }, message);
   }
 }
