@@ -45,6 +45,7 @@ const ALLOWED: { readonly [B in Body]?: (command: NonNullable<v1.ICommand[B]>) =
   closeSession: requested,
   takeoverDone: fenced,
   noteConnection: fenced,
+  setClientRecord: fenced,
   openHandle: (c) =>
     requested(c) ??
     optionalGuidProblem("createGuid", c.createGuid) ??
@@ -165,8 +166,9 @@ function requested(call: Call): Flaw {
   const flaw = fenced(call);
   if (flaw !== null || !call.request) return flaw;
   const { slot, sequence } = call.request;
-  if ((slot ?? 0) >= limits.slotsPerSession)
-    return `request.slot ${slot} is not below ${limits.slotsPerSession}`;
+  // The state knows which kind of session it is.
+  if ((slot ?? 0) >= limits.slotsPerPosixSession)
+    return `request.slot ${slot} is not below ${limits.slotsPerPosixSession}`;
   return fitsNumber(sequence) ? null : "request.sequence is above 2^53-1";
 }
 

@@ -97,6 +97,12 @@ export const optionsSchema = z.strictObject({
     1024 * GIB,
     "Reserved in `data` while space is available, and released in steps when a write finds the disk full.",
   ),
+  nfsStateMs: int(
+    limits.nfsStateMs,
+    limits.nfsLeaseMs,
+    limits.sessionTimeoutMsMax,
+    "How long a silent NFS client keeps its opens and locks. A client that is cut off for longer loses them.",
+  ),
   loopDelayDegradedMs: int(
     250,
     1,

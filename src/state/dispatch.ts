@@ -30,6 +30,7 @@ import {
   expireSession,
   noteConnection,
   openSession,
+  setClientRecord,
 } from "./commands/sessions.js";
 import { setUser } from "./commands/users.js";
 import { breakDirectories } from "./steps/breaks.js";
@@ -60,6 +61,7 @@ const HANDLERS: Handlers = {
   openSession,
   connectSession,
   noteConnection,
+  setClientRecord,
   disconnectSession,
   closeSession,
   expireSession,

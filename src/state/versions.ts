@@ -104,6 +104,8 @@ const FEATURES = {
   openPathLimits: 11,
   /** A member that replaces a voter awaits its vote. */
   memberReplacement: 11,
+  /** A POSIX session keeps a record for its protocol, and has slots for several sessions of NFS. */
+  clientRecords: 11,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -66,6 +66,9 @@ export interface VfsSpace {
   readonly freeBytes: number;
   /** Of the free ones, what this process may use. */
   readonly availableBytes: number;
+  /** Absent or zero: the storage does not count inodes. */
+  readonly totalInodes?: number;
+  readonly freeInodes?: number;
 }
 
 /** Reads of a file through this host's page cache, which does not learn of other hosts' writes. */

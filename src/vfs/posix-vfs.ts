@@ -358,9 +358,17 @@ export class PosixVfs implements Vfs {
 
   space(): Promise<VfsSpace> {
     return this.inDirectory("", "measure the free space", async (directory) => {
-      const { bsize, blocks, bfree, bavail } = await statfs(directory, { bigint: true });
+      const { bsize, blocks, bfree, bavail, files, ffree } = await statfs(directory, { bigint: true });
       const bytes = (count: bigint) => Math.min(Number(count * bsize), Number.MAX_SAFE_INTEGER);
-      return { totalBytes: bytes(blocks), freeBytes: bytes(bfree), availableBytes: bytes(bavail) };
+      // CephFS has no limit, and reports -1.
+      const inodes = (count: bigint) => (count >= 0n && count <= Number.MAX_SAFE_INTEGER ? Number(count) : 0);
+      return {
+        totalBytes: bytes(blocks),
+        freeBytes: bytes(bfree),
+        availableBytes: bytes(bavail),
+        totalInodes: inodes(files),
+        freeInodes: inodes(ffree),
+      };
     });
   }
 

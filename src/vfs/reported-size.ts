@@ -33,6 +33,7 @@ export class ReportedSize {
     const storage = await vfs.space();
     const left = Math.max(0, this.sizeBytes - this.usedBytes);
     return {
+      ...storage,
       totalBytes: Math.min(storage.totalBytes, this.sizeBytes),
       freeBytes: Math.min(storage.freeBytes, left),
       availableBytes: Math.min(storage.availableBytes, left),

@@ -36,6 +36,10 @@ export const limits = {
   guidBytes: 16,
   /** Calls of one session that may be in progress with a reply kept (semantics.md B6). */
   slotsPerSession: 64,
+  /** The same for a POSIX session, whose client may have several sessions of NFS. From cluster version 11 on. */
+  slotsPerPosixSession: 256,
+  /** What a POSIX session keeps for its protocol. */
+  clientRecordBytesMax: 256,
   /** A stored reply. */
   replyBytesMax: 16 * 1024,
   /** Largest number of a member: it travels as an unsigned 32 bit number, and a larger one would arrive as another's. */
@@ -140,6 +144,14 @@ export const limits = {
   /** NFS: connections and clients of a node. */
   nfsConnectionsMax: 4_096,
   nfsClientsMax: 4_096,
+  /** NFS: of those, from one address. Many hosts may share one behind NAT. */
+  nfsConnectionsPerAddressMax: 512,
+  nfsClientsPerAddressMax: 512,
+  nfsSessionsPerClientMax: 4,
+  /** NFS: opens and lock stateids of a client that a node remembers, to tell old and invented ones. */
+  nfsStateidsKeptMax: 100_000,
+  /** NFS: operations and calls of the file node that a node begins in one turn of its event loop. */
+  nfsStepsPerTurnMax: 128,
   /** NFS: of the connections, those from addresses without an export. */
   nfsStrangersMax: 32,
   /** NFS: a connection without a session by then ends. */
@@ -155,16 +167,27 @@ export const limits = {
   nfsCachedReplyBytesMax: 4096,
   /** NFS: bytes of a connection's requests in progress before its next ones wait. */
   nfsBytesInFlightMax: 16 * 1024 * 1024,
+  /** NFS: bytes of a connection's responses to READ and READDIR that are being made, or unread, before its next ones wait. */
+  nfsResponseBytesMax: 16 * 1024 * 1024,
+  /** NFS: unread responses of all connections. From half of it on, each gets one at a time; beyond it, the stalest is reset. */
+  nfsNodeUnreadBytesMax: 256 * 1024 * 1024,
+  /** NFS: a connection whose client reads no response for this long is reset. */
+  nfsUnreadMs: 60_000,
   /** NFS: the lease that clients are told. Linux probes a silent connection after a third of it, but not before 6 s. */
   nfsLeaseMs: 10_000,
-  /** NFS: how long a silent client keeps its opens and locks. */
+  /** NFS: how long a silent client keeps its opens and locks, by default. */
   nfsStateMs: 90_000,
   /** NFS: how long a blocking lock waits in the queue. Linux polls after that, and holds up the first locks of its user meanwhile. */
   nfsLockWaitMs: 1_000,
   /** NFS: files whose path a node remembers. */
   nfsPathsMax: 200_000,
-  /** NFS: entries of a directory that can be listed, and of all listings that a node keeps. */
+  /** NFS: entries of a directory that can be listed. */
   nfsListedNamesMax: 1_000_000,
+  /** NFS: entries of all listings that a node keeps, and how long it keeps one that no client uses. */
+  nfsKeptNamesMax: 2_000_000,
+  nfsListingIdleMs: 30_000,
+  /** NFS: directories of a share that a node reads at a time for one account. */
+  nfsListingsReadMax: 8,
   /** Entries in one page of a listing. */
   pageMax: 1_000,
   /** The same with names alone: so many of the longest fit into a message. */

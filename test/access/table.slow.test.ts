@@ -199,8 +199,19 @@ describe("each row of the authorization table", function () {
       setAttributes: (place) => ({ ...place, posix: { mode: 0o640 } }),
       symlink: ({ share, path }) => ({ share, path: `${path}.symlink`, target: path }),
       locate: ({ share }) => ({ share, fileId }),
+      handleState: (_, handle) => ({ handle }),
+      setClientRecord: () => ({ record: data }),
     };
-    const ofPosix = ["posixLock", "testLock", "downgrade", "setAttributes", "symlink", "locate"];
+    const ofPosix = [
+      "posixLock",
+      "testLock",
+      "downgrade",
+      "setAttributes",
+      "symlink",
+      "locate",
+      "handleState",
+      "setClientRecord",
+    ];
     const owner = await at.session("writer");
     for (const [kind, make] of Object.entries(requests)) {
       const who = FILE_REQUESTS[kind as keyof typeof requests];

@@ -84,8 +84,8 @@ describe("command gate", () => {
     bad({ closeHandle: { fence, handleId: new Uint8Array(15) } }, /handleId has 15 bytes, it must have 16/);
     bad({ closeHandle: { handleId: guid } }, /fence is missing/);
     bad(
-      { closeHandle: { fence, handleId: guid, request: { slot: limits.slotsPerSession, sequence: 1 } } },
-      /slot 64/,
+      { closeHandle: { fence, handleId: guid, request: { slot: limits.slotsPerPosixSession, sequence: 1 } } },
+      /slot 256/,
     );
     bad({ lock: { fence, handleId: guid, elements: [] } }, /elements must hold 1 to 64/);
     bad({ batch: { commands: [] } }, /1 to 256/);

@@ -15,6 +15,7 @@ import { downgradeCall } from "./downgrade.js";
 import { linkCall, makeDirectoryCall, removeCall, renameCall } from "./names.js";
 import { setAttributesCall } from "./posix-attributes.js";
 import { discountHiddenNames, locateCall, symlinkCall } from "./posix-names.js";
+import { checkFileOfHandle, handleStateCall, setClientRecordCall } from "./posix-state.js";
 import { targetOf } from "./target.js";
 import { removeTreeCall } from "./remove-tree.js";
 import { closeCall, syncForClose } from "./close.js";
@@ -43,6 +44,7 @@ export async function dispatch(core: NodeCore, call: Call, request: v1.IFileRequ
 }
 
 async function runPosix(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Reply> {
+  if (call.expected?.fileId) checkFileOfHandle(call, request);
   if (request.write || request.read) return run(core, call, request);
   const share = targetOf(call.session, call.channel, request)?.share ?? "";
   const addChangeAttribute = core.changeAttributes.begin();
@@ -81,6 +83,8 @@ function run(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Repl
     return recordedIfRejected(core, call, () => setAttributesCall(core, call, setAttributes));
   if (request.symlink) return symlinkCall(core, call, request.symlink);
   if (request.locate) return locateCall(core, call, request.locate);
+  if (request.handleState) return handleStateCall(core, call, request.handleState);
+  if (request.setClientRecord) return setClientRecordCall(core, call, request.setClientRecord);
   if (request.makeDirectory) return makeDirectoryCall(core, call, request.makeDirectory);
   if (link) return recordedIfRejected(core, call, () => linkCall(core, call, link));
   if (request.flush) return flushCall(core, call, request.flush);

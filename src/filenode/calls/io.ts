@@ -1,7 +1,7 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
-import type { ByteRange } from "../../vfs/api.js";
+import type { ByteRange, VfsFile } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
 import { digestOf } from "../effects/append.js";
 import { descriptor, pipeOf } from "../files/handles.js";
@@ -29,8 +29,16 @@ export function readCall(core: NodeCore, call: Call, request: v1.IReadRequest): 
     const data = await withoutConflict(handle, offset, length, false, async () =>
       core.pageCache.read(await descriptor(core, handle), of, offset, length),
     );
-    return { read: { data, endOfFile: data.length < length } };
+    const endOfFile =
+      data.length < length ||
+      (!!call.session.record.posix && (await endsAt(await descriptor(core, handle), offset + length)));
+    return { read: { data, endOfFile } };
   });
+}
+
+/** A POSIX session also learns of an end that a read has just reached, as NFS has to tell it (RFC 8881, 18.22.3). */
+export async function endsAt(file: VfsFile, offset: number): Promise<boolean> {
+  return (await file.stat()).size <= offset;
 }
 
 /** Writes at an offset. Idempotent, since the channel sequence keeps late originals out (semantics.md B5). */

@@ -8,7 +8,7 @@ import { fileInfo } from "../files/handles.js";
 import { idKey } from "../ids.js";
 import { type UnloggedHandle, Running } from "../sessions/sessions.js";
 import { type Call, position, type Reply } from "./call.js";
-import { checkedLength, readCall } from "./io.js";
+import { checkedLength, endsAt, readCall } from "./io.js";
 import { closeCall } from "./close.js";
 import { openCall } from "./open.js";
 import { stageCall } from "./put.js";
@@ -144,8 +144,10 @@ async function use(
     // A read from the page cache has brought the local state up to date. No event tells of writes under a delegation in time.
     if (read.file.cached && !(await mayReadUnlogged(core, unlogged, true)))
       return await use(core, call, read, request);
+    const endOfFile =
+      data.length < length || (!!call.session.record.posix && (await endsAt(read.file, offset + length)));
     core.admitReply(call.session);
-    return { read: { data, endOfFile: data.length < length } };
+    return { read: { data, endOfFile } };
   } finally {
     read.running.end();
   }

@@ -319,6 +319,19 @@ export function noteConnection(tx: Tx, command: Decoded<v1.INoteConnection>): v1
   return {};
 }
 
+/** What the protocol of a POSIX session needs to know of its client at the next node (semantics.md P1). */
+export function setClientRecord(tx: Tx, command: Decoded<v1.ISetClientRecord>): v1.ICommandResult {
+  if (!tx.has("clientRecords"))
+    return fail(ErrorCode.NOT_SUPPORTED, "not every member of the cluster knows client records yet");
+  const session = enterSession(tx, command.fence);
+  if (!(session instanceof SessionRow)) return failed(session);
+  const problem = bytesProblem("client record", command.record, limits.clientRecordBytesMax);
+  if (problem !== null) return problem;
+  session.r.clientRecord = new Uint8Array(command.record);
+  tx.touchSession(session);
+  return {};
+}
+
 /** The owner has lost the client and runs nothing of the session any more. Names the connection: a later one lives. */
 export function disconnectSession(tx: Tx, command: Decoded<v1.IDisconnectSession>): v1.ICommandResult {
   const session = enterSession(tx, command.fence, { whileFrozen: true, whileTakenOver: true });

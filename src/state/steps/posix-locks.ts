@@ -4,7 +4,7 @@ import type { Decoded } from "../../wire/decoded.js";
 import { ErrorCode } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
-import { idOf } from "../ids.js";
+import { type Id, idOf } from "../ids.js";
 import { accessGroups, Group } from "../rules/access.js";
 import { END, endOf, type HeldLock, keepsOut, lockRecord, rangesMeet } from "../rules/lock-conflict.js";
 import { merged, posixLock, remainder } from "../rules/posix-locks.js";
@@ -52,8 +52,9 @@ export function posixConflict(
     .against(wanted, (lock) => keepsOut(lock, false, wanted) && !isOwn(store, sessionId, wanted, lock));
 }
 
-/** As F_GETLK. */
+/** As F_GETLK. With a handle, it finds a lock that the query's owner has taken through that handle instead. */
 export function testLock(store: Store, query: v1.ILockQuery): v1.ILockRecord | null {
+  if (query.handleId?.length) return ownLock(store, query.handleId, idOf(query.lock?.owner));
   const sessionId = query.sessionId ?? 0;
   const file = { share: query.share ?? "", fileId: query.fileId ?? "" };
   const lock = posixConflict(store, sessionId, file, posixLock(query.lock ?? {}, idOf(query.lock?.owner)));
@@ -62,6 +63,12 @@ export function testLock(store: Store, query: v1.ILockQuery): v1.ILockRecord | n
   // An empty range of SMB lies between two bytes, and length zero has another meaning here.
   const length = endOf(lock) === END ? 0 : lock.length || 1;
   return lockRecord({ offset: lock.offset, length, exclusive: lock.exclusive, owner });
+}
+
+function ownLock(store: Store, handleId: Uint8Array, owner: Id): v1.ILockRecord | null {
+  for (const lock of store.handles.byId.get(idOf(handleId))?.locks ?? [])
+    if (lock.owner === owner) return lock.toRecord();
+  return null;
 }
 
 /** What a lock or an unlock does to the locks of its owner. */

@@ -50,8 +50,9 @@ export function onceOnly(
   const sequence = request?.sequence ?? 0;
   if (sequence === 0) return run("");
   const number = request?.slot ?? 0;
-  if (number >= limits.slotsPerSession)
-    return fail(ErrorCode.LIMIT_EXCEEDED, `slot ${number}: a session has ${limits.slotsPerSession} slots`);
+  const slots =
+    session.r.posix && tx.has("clientRecords") ? limits.slotsPerPosixSession : limits.slotsPerSession;
+  if (number >= slots) return fail(ErrorCode.LIMIT_EXCEEDED, `slot ${number}: a session has ${slots} slots`);
   const digest = digestOf(identity());
   const slot = session.slots?.get(number);
   if (slot !== undefined && sequence <= slot.sequence) {
