@@ -4,6 +4,7 @@ import { FileServiceForwarder, principalOf } from "../protocols/grpc/forward.js"
 import { nfsProtocol } from "../protocols/nfs/server.js";
 import { DIALECTS } from "../protocols/smb/wire/dialects.js";
 import { smbProtocol } from "../protocols/smb/server.js";
+import { supports } from "../state/versions.js";
 import { services } from "../wire/services.js";
 import { consoleUserOf } from "./console-pass.js";
 import { webdav } from "./dav.js";
@@ -51,6 +52,8 @@ function nfs({ config, runtime, replica, fileNode }: ProtocolParts): readonly Pr
     shares: () => config.shares.map(({ name }) => name),
     clusterUid: () => replica.state.cluster().uid ?? "",
     revision: () => replica.appliedIndex,
+    keepsClientRecords: () => supports(replica.state.cluster(), "clientRecords"),
+    stateMs: config.options.nfsStateMs,
     isDrained: () => replica.state.node(config.name)?.draining === true,
   };
   return [nfsProtocol(parts, listenerAt(config.nfs.listen, "NFS"))];

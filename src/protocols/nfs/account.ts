@@ -22,7 +22,7 @@ export class Account {
   private isLost = false;
 
   constructor(
-    parts: NfsParts,
+    private readonly parts: NfsParts,
     { clientId, address }: { readonly clientId: bigint; readonly address: string },
     principal: string,
     /** The session is not served here any more. */
@@ -43,12 +43,17 @@ export class Account {
     return session && { guid: session.clientGuid ?? new Uint8Array(0), name: session.clientName ?? "" };
   }
 
+  /** What `SessionTable` has left in the log; empty: nothing. */
+  get clientRecord(): Uint8Array {
+    return this.channel.session?.clientRecord ?? new Uint8Array(0);
+  }
+
   async open({ guid, name }: Host): Promise<void> {
     const open: v1.IOpenSessionRequest = {
       clientGuid: guid,
       clientName: name,
       sessionId: this.sessionId,
-      timeoutMs: limits.nfsStateMs,
+      timeoutMs: this.parts.stateMs,
       protocolVersion: 1,
       oneAddress: true,
       posix: true,

@@ -27,6 +27,9 @@ export const Attribute = {
   chown_restricted: 18,
   filehandle: 19,
   fileid: 20,
+  files_avail: 21,
+  files_free: 22,
+  files_total: 23,
   homogeneous: 26,
   maxfilesize: 27,
   maxlink: 28,
@@ -127,6 +130,9 @@ const WRITERS: Readonly<Record<Exclude<Name, WriteOnly>, (to: XdrWriter, of: Des
   chown_restricted: flag(false),
   filehandle: (to, { file }) => to.opaque(filehandleOf(file)),
   fileid: (to, { info }) => to.u64(info.posix?.inode ?? 0),
+  files_avail: (to, { space }) => to.u64(space?.freeInodes ?? 0),
+  files_free: (to, { space }) => to.u64(space?.freeInodes ?? 0),
+  files_total: (to, { space }) => to.u64(space?.totalInodes ?? 0),
   homogeneous: flag(true),
   maxfilesize: (to) => to.u64(Number.MAX_SAFE_INTEGER),
   // The storage has its own limit.
@@ -170,7 +176,11 @@ export function readable(asked: readonly number[]): number[] {
 }
 
 export function needsSpace(bits: readonly number[]): boolean {
-  return bits.some((bit) => bit >= Attribute.space_avail && bit <= Attribute.space_total);
+  return bits.some(
+    (bit) =>
+      (bit >= Attribute.space_avail && bit <= Attribute.space_total) ||
+      (bit >= Attribute.files_avail && bit <= Attribute.files_total),
+  );
 }
 
 /** `bits`: from `readable`. */

@@ -1,16 +1,10 @@
-import type { Timer } from "../../runtime/api.js";
 import { limits } from "../../wire/limits.js";
 import { Account, type Host } from "./account.js";
 import type { SessionId } from "./ids.js";
+import { Lease } from "./lease.js";
+import { LockStateids } from "./lock-stateids.js";
 import { type Connection, type NfsParts, Unanswered } from "./model.js";
-import { Slot } from "./slots.js";
-import { NfsError } from "./wire/status.js";
-
-/** A client has one session at a time. Without slots, it is destroyed. */
-interface Session {
-  readonly id: SessionId;
-  readonly slots: readonly Slot[];
-}
+import { type ChannelLimits, type Session, SessionTable } from "./session-table.js";
 
 /**
  * A client id that this node serves. Its opens and locks are in the log; what is here is dropped when any of its sessions leaves,
@@ -20,14 +14,17 @@ export class NfsClient {
   /** Blocking locks that wait in the queue. */
   waitingLocks = 0;
   isDropped = false;
-  private host: Host | null = null;
-  private session: Session | null = null;
+  /** It has sent RECLAIM_COMPLETE to this node. */
+  hasReclaimed = false;
+  host: Host | null = null;
+  readonly address: string;
+  readonly lease: Lease;
+  readonly lockStateids = new LockStateids();
+  private sessions: SessionTable;
+  private recorded: Promise<void> = Promise.resolve();
   private readonly accounts = new Map<string, Promise<Account>>();
   private readonly attached = new Set<Account>();
   private readonly connections = new Map<Connection, Promise<unknown>>();
-  private readonly address: string;
-  private heardMs: number;
-  private timer: Timer;
 
   constructor(
     private readonly parts: NfsParts,
@@ -37,8 +34,9 @@ export class NfsClient {
     private readonly onDropped: () => void,
   ) {
     this.address = first.address;
-    this.heardMs = parts.runtime.clock.monotonicMs();
-    this.timer = this.expireLater();
+    this.sessions = new SessionTable(clientId, 0);
+    const heldUpMs = () => Math.max(...[...this.connections.keys()].map((each) => each.heldUpMs));
+    this.lease = new Lease(parts.runtime, parts.stateMs, heldUpMs, () => this.expire());
   }
 
   /** Brings its sessions to this node. False: the cluster has none. */
@@ -53,7 +51,10 @@ export class NfsClient {
         this.attached.delete(account);
       }
     }
-    return this.accounts.size > 0;
+    if (this.accounts.size === 0) return false;
+    const records = [...this.attached].map(({ clientRecord }) => clientRecord);
+    this.sessions = SessionTable.fromRecords(this.clientId, records);
+    return true;
   }
 
   /** Opens its sessions, which ends those of the host's former boot. */
@@ -76,39 +77,42 @@ export class NfsClient {
 
   /** Renews the lease. Throws Unanswered unless this node serves the client, and the connection is not one that it has left. */
   async heardOn(connection: Connection): Promise<void> {
-    this.heardMs = this.parts.runtime.clock.monotonicMs();
     if (connection.isEnded || connection.revision < this.first.revision)
       throw new Unanswered("the client has left the connection");
-    await (this.connections.get(connection) ?? this.bind(connection));
-    await this.ping(false);
+    const renew = this.lease.hold();
+    try {
+      await (this.connections.get(connection) ?? this.bind(connection));
+      await this.ping(false);
+      if (this.sessions.isChanged) await this.record();
+    } finally {
+      renew();
+    }
     if (this.isDropped) throw new Unanswered("the client's session has left");
   }
 
-  /** CREATE_SESSION. Its retry changes nothing. */
-  createSession(id: SessionId): SessionId {
-    const last = this.session?.id;
-    if (last?.number === id.number && this.hasSession) return last;
-    if (last !== undefined && id.number <= last.number) throw new NfsError("SEQ_MISORDERED");
-    this.session = { id, slots: Array.from({ length: id.slots }, () => new Slot(0)) };
-    return id;
-  }
-
-  /** A session that is newer than what this node knows was created at another. */
-  slotsOf(id: SessionId): readonly Slot[] {
-    if (this.session === null || id.number > this.session.id.number)
-      this.session = { id, slots: Array.from({ length: id.slots }, () => new Slot(null)) };
-    const { slots } = this.session;
-    if (id.number < this.session.id.number || slots.length === 0) throw new NfsError("BADSESSION");
-    return slots;
-  }
-
-  destroySession(id: SessionId): void {
-    this.slotsOf(id);
-    this.session = { id, slots: [] };
+  /** The sequence id of its next CREATE_SESSION. */
+  get nextSessionNumber(): number {
+    return this.sessions.nextNumber;
   }
 
   get hasSession(): boolean {
-    return !!this.session?.slots.length;
+    return !this.sessions.isEmpty;
+  }
+
+  async createSession(number: number, agreed: ChannelLimits): Promise<Session> {
+    const lanes = this.parts.keepsClientRecords() ? limits.nfsSessionsPerClientMax : 1;
+    const session = this.sessions.create(number, agreed, lanes);
+    await this.record();
+    return session;
+  }
+
+  sessionOf(id: SessionId): Session {
+    return this.sessions.find(id);
+  }
+
+  async destroySession(id: SessionId): Promise<void> {
+    this.sessions.destroy(id);
+    await this.record();
   }
 
   /** Ends its opens and locks. */
@@ -126,7 +130,7 @@ export class NfsClient {
   drop(): void {
     if (this.isDropped) return;
     this.isDropped = true;
-    this.timer.cancel();
+    this.lease.end();
     this.onDropped();
     for (const account of this.attached) account.release();
     for (const connection of this.connections.keys()) connection.reset();
@@ -169,17 +173,28 @@ export class NfsClient {
     }
   }
 
-  private expireLater(): Timer {
-    const { clock, scheduler, log } = this.parts.runtime;
-    const leftMs = () => this.heardMs + limits.nfsStateMs - clock.monotonicMs();
-    return scheduler.after(leftMs(), () => {
-      if (leftMs() > 0) return void (this.timer = this.expireLater());
-      log.warn(
-        { address: this.address, client: this.host?.name },
-        "a silent NFS client loses its opens and locks",
-      );
-      // If it fails, the sessions expire by their own timeout.
-      this.close().catch(() => {});
-    });
+  /** Resolves once the log has the sessions as they are now. */
+  private record(): Promise<void> {
+    if (!this.sessions.isChanged || !this.parts.keepsClientRecords()) return this.recorded;
+    this.sessions.isChanged = false;
+    const setClientRecord = { record: this.sessions.toRecord() };
+    const write = async () => {
+      for (const account of this.attached)
+        if (account.host !== null) await account.call({ setClientRecord }).catch(unlessAnswered);
+    };
+    this.recorded = this.recorded.then(write);
+    return this.recorded;
   }
+
+  private expire(): void {
+    const fields = { address: this.address, client: this.host?.name };
+    this.parts.runtime.log.warn(fields, "a silent NFS client loses its opens and locks");
+    // If it fails, the sessions expire by their own timeout.
+    this.close().catch(() => {});
+  }
+}
+
+/** A log without free space must not stop a client: the next node accepts a session that is newer than the record. */
+function unlessAnswered(thrown: unknown): void {
+  if (thrown instanceof Unanswered) throw thrown;
 }

@@ -1,26 +1,54 @@
 import { keepLast } from "../../runtime/keep-last.js";
 import { limits } from "../../wire/limits.js";
+import { sameBytes } from "../../wire/same-bytes.js";
 import type { Host } from "./account.js";
 import { NfsClient } from "./client.js";
 import { type Connection, type NfsParts, Unanswered } from "./model.js";
 import { NfsError } from "./wire/status.js";
+
+/** What an EXCHANGE_ID leaves until its CREATE_SESSION. */
+interface Proposal {
+  readonly host: Host;
+  readonly address: string;
+  readonly untilMs: number;
+}
 
 /** The clients that this node serves. An id counts together with its address, which decides the principals. */
 export class Clients {
   private readonly served = new Map<string, NfsClient>();
   /** Those whose sessions are being resumed or opened. */
   private readonly arriving = new Map<string, Promise<unknown>>();
-  /** Between EXCHANGE_ID and CREATE_SESSION. A client whose record is gone begins again. */
-  private readonly unconfirmed = new Map<string, Host>();
+  /** The oldest first. A client whose proposal is gone begins again. */
+  private readonly unconfirmed = new Map<string, Proposal>();
 
   constructor(
     private readonly parts: NfsParts,
     private readonly onDropped: () => void,
   ) {}
 
+  /** It replaces the proposal of the host's former boot. An address that makes too many displaces only its own. */
   propose(connection: Connection, clientId: bigint, host: Host): void {
-    this.unconfirmed.set(keyOf(connection, clientId), host);
+    const { address } = connection;
+    const nowMs = this.parts.runtime.clock.monotonicMs();
+    const own: string[] = [];
+    for (const [key, other] of this.unconfirmed) {
+      const isOwn = other.address === address;
+      if (other.untilMs < nowMs || (isOwn && sameBytes(other.host.guid, host.guid)))
+        this.unconfirmed.delete(key);
+      else if (isOwn) own.push(key);
+    }
+    if (own.length >= limits.nfsClientsPerAddressMax) this.unconfirmed.delete(own[0] as string);
+    this.unconfirmed.set(keyOf(connection, clientId), { host, address, untilMs: nowMs + limits.nfsLeaseMs });
     keepLast(this.unconfirmed, limits.nfsClientsMax);
+  }
+
+  /** False: there is no such proposal. */
+  withdraw(connection: Connection, clientId: bigint): boolean {
+    return this.unconfirmed.delete(keyOf(connection, clientId));
+  }
+
+  servesHost(guid: Uint8Array): boolean {
+    return [...this.served.values()].some(({ host }) => sameBytes(host?.guid, guid));
   }
 
   /** Brings a client to this node, and renews its lease. Null only if the cluster does not have it. */
@@ -40,11 +68,12 @@ export class Clients {
   ): Promise<NfsClient | null> {
     return this.arrive(connection, clientId, async (client) => {
       const key = keyOf(connection, clientId);
+      const proposal = this.unconfirmed.get(key);
+      const isProposed = proposal !== undefined && proposal.untilMs >= this.parts.runtime.clock.monotonicMs();
       if (await client.resume(principals())) return true;
-      const host = this.unconfirmed.get(key);
-      if (host === undefined) return false;
-      if (this.served.size > limits.nfsClientsMax) throw new NfsError("NOSPC");
-      await client.open(host, principals());
+      if (!isProposed) return false;
+      this.checkLimits(connection);
+      await client.open(proposal.host, principals());
       this.unconfirmed.delete(key);
       return true;
     });
@@ -52,6 +81,13 @@ export class Clients {
 
   dropAll(): void {
     for (const client of this.served.values()) client.drop();
+  }
+
+  /** Only for new clients: those of a node that has failed are all taken. The one that asks is counted already. */
+  private checkLimits({ address }: Connection): void {
+    const ofAddress = [...this.served.values()].filter((client) => client.address === address);
+    if (this.served.size > limits.nfsClientsMax || ofAddress.length > limits.nfsClientsPerAddressMax)
+      throw new NfsError("NOSPC");
   }
 
   private async arrive(
@@ -80,10 +116,12 @@ export class Clients {
     this.served.set(key, client);
     const attached = (async () => {
       let exists = false;
+      const renew = client.lease.hold();
       try {
         exists = await attach(client);
         return exists ? client : null;
       } finally {
+        renew();
         if (!exists) client.drop();
         this.arriving.delete(key);
       }

@@ -7,11 +7,15 @@ import type { NfsClient } from "./client.js";
 import type { Clients } from "./clients.js";
 import type { Exports } from "./exports.js";
 import { type NfsFile, PSEUDO_ROOT, type ShareFile } from "./filehandles.js";
-import { KEY_MAX, readStateid, requestIdOf, type SessionId, type Stateid } from "./ids.js";
+import { KEY_MAX, readStateid, requestIdOf, type Stateid } from "./ids.js";
 import type { Listings } from "./listings.js";
 import { type Connection, type NfsParts, Unanswered } from "./model.js";
+import type { MountFailures } from "./mount-failures.js";
 import type { Paths } from "./paths.js";
+import type { UnreadResponses } from "./responses.js";
+import type { Session } from "./session-table.js";
 import type { Attempt, Slot } from "./slots.js";
+import type { Turns } from "./turns.js";
 import type { Credential } from "./wire/rpc.js";
 import { NfsError, type StatusName } from "./wire/status.js";
 import type { XdrReader, XdrWriter } from "./wire/xdr.js";
@@ -21,7 +25,18 @@ export interface NfsServer extends NfsParts {
   readonly clients: Clients;
   readonly paths: Paths;
   readonly listings: Listings;
+  readonly turns: Turns;
+  readonly unread: UnreadResponses;
   readonly rejections: RejectionLog;
+  readonly mountFailures: MountFailures;
+}
+
+/** An RPC call. */
+export interface Request {
+  /** Without the record mark. */
+  readonly bytes: number;
+  /** For its response, in the connection's `ResponseQueue`. */
+  reservedBytes: number;
 }
 
 /** Reads its arguments, and writes its result behind the status. It fails by throwing. */
@@ -30,11 +45,15 @@ export type Operation = (compound: Compound, args: XdrReader, result: XdrWriter)
 /** What SEQUENCE has established. */
 export interface Sequence {
   readonly client: NfsClient;
-  readonly session: SessionId;
+  readonly session: Session;
   readonly slot: Slot;
   readonly slotId: number;
   readonly sequenceId: number;
   readonly attempt: Attempt;
+  /** The client wants the whole response kept for a retry. */
+  readonly cachesThis: boolean;
+  /** Ends the hold on the client's lease. */
+  readonly renew: () => void;
 }
 
 /** Makes the one call of an operation that changes state. */
@@ -47,6 +66,18 @@ interface Current {
 }
 
 const IN_FLIGHT_POLL_MS = 20;
+/** What the result of a READ has before its data. */
+const RESULT_HEAD_BYTES = 8;
+const RECORD_MARK_BYTES = 4;
+
+/** As a session's limits count it. */
+export function responseLength(reply: XdrWriter): number {
+  return reply.length - RECORD_MARK_BYTES;
+}
+
+function namesHandle(body: v1.IFileRequest): boolean {
+  return Object.values(body).some((part: { handle?: unknown } | null) => part?.handle);
+}
 
 /** One COMPOUND, as its operations see it. */
 export class Compound {
@@ -59,12 +90,16 @@ export class Compound {
   readonly recording = new Set<Promise<void>>();
   /** Of the operation that runs, from zero. */
   place = 0;
+  /** Of all its operations. */
+  count = 0;
+  minorVersion = 0;
 
   constructor(
     readonly server: NfsServer,
     readonly connection: Connection,
     readonly exports: Exports,
     readonly credential: Credential,
+    readonly request: Request,
   ) {}
 
   get client(): NfsClient {
@@ -87,6 +122,7 @@ export class Compound {
   readStateid(args: XdrReader): Stateid | null {
     const stateid = readStateid(args);
     const { seqid, open } = stateid;
+    if (!this.client.lockStateids.mayExist(stateid)) throw new NfsError("BAD_STATEID");
     if (open !== 0 && open !== KEY_MAX) return stateid;
     if (open === KEY_MAX || seqid === 0) return null;
     if (seqid !== 1 || this.current?.stateid === undefined) throw new NfsError("BAD_STATEID");
@@ -98,22 +134,48 @@ export class Compound {
     return stateid;
   }
 
+  /** Whether it is an open of this file shows at the call that uses it. */
   async handleOf(file: ShareFile, open: number): Promise<{ persistent: Buffer }> {
+    // A share's root has no id to compare, and no open.
+    if (file.fileId === "") throw new NfsError("BAD_STATEID");
     return (await this.client.account(file.export.principal)).handleOf(file.export.share, open);
+  }
+
+  /** Lets the node do other work first, if NFS has had its part of this turn of the event loop. */
+  step(steps?: number): Promise<void> | void {
+    return this.server.turns.take(this.connection.address, steps);
+  }
+
+  /** Waits until the connection has room for a large result. Resolves with as many of the `wanted` bytes as the session allows. */
+  async reserve(result: XdrWriter, wanted: number): Promise<number> {
+    const { responseBytes } = this.inSession.session.limits;
+    const left = responseBytes - responseLength(result) - RESULT_HEAD_BYTES;
+    const bytes = Math.min(wanted, left - (left % 4));
+    if (wanted > 0 && bytes <= 0) throw new NfsError("REP_TOO_BIG");
+    // Only once, and for all that may follow: compounds that hold room and wait for more would deadlock.
+    if (this.request.reservedBytes === 0 && bytes > 0) {
+      const reserved = this.place === this.count - 1 ? bytes : responseBytes;
+      await this.connection.responses.reserve(reserved);
+      this.request.reservedBytes = reserved;
+    }
+    return Math.max(0, bytes);
   }
 
   /** A call that may be repeated as it is. */
   async call(
-    file: Pick<ShareFile, "export">,
+    file: Pick<ShareFile, "export" | "fileId">,
     body: v1.IFileRequest,
     options?: CallOptions,
   ): Promise<v1.IFileResponse> {
-    return (await this.client.account(file.export.principal)).call(body, options);
+    await this.step();
+    // A stateid belongs to one file (RFC 8881, 8.2.4).
+    const request = namesHandle(body) ? { ...body, expected: { fileId: file.fileId } } : body;
+    return (await this.client.account(file.export.principal)).call(request, options);
   }
 
   get requestId(): v1.IRequestId {
     const { session, slotId, sequenceId } = this.inSession;
-    return requestIdOf(session, slotId, sequenceId, this.place);
+    return requestIdOf(session.id, slotId, sequenceId, this.place);
   }
 
   /**

@@ -1,11 +1,12 @@
 import type { Timer } from "../../runtime/api.js";
 import { limits } from "../../wire/limits.js";
 import { doneWith } from "../../wire/piece.js";
-import { Compound, type NfsServer } from "./compound.js";
+import { Compound, type NfsServer, type Request } from "./compound.js";
 import { Exports } from "./exports.js";
 import { type Connection, Unanswered } from "./model.js";
 import { processCompound } from "./process.js";
-import { NFS_V4, NFS4_PROGRAM, NFSPROC4_COMPOUND, NFSPROC4_NULL } from "./wire/opcodes.js";
+import { ResponseQueue } from "./responses.js";
+import { MOUNT_PROGRAM, NFS_V4, NFS4_PROGRAM, NFSPROC4_COMPOUND, NFSPROC4_NULL } from "./wire/opcodes.js";
 import { accepted, authError, endRecord, readCall, RPC_VERSION, rpcMismatch } from "./wire/rpc.js";
 import { BadXdr, XdrReader, type XdrWriter } from "./wire/xdr.js";
 
@@ -25,11 +26,14 @@ const REQUESTS_IN_FLIGHT_MAX = limits.slotsPerSession + 8;
 export class ServerConnection implements Connection {
   isEnded = false;
   readonly exports: Exports;
+  readonly responses: ResponseQueue;
   private readonly queue: Buffer[] = [];
   private readonly onEnd: (() => void)[] = [];
   private readonly sessionTimer: Timer;
   private requests = 0;
   private bytes = 0;
+  private readAgainMs = -Infinity;
+  private isRejected = false;
 
   constructor(
     private readonly server: NfsServer,
@@ -38,7 +42,15 @@ export class ServerConnection implements Connection {
     readonly revision: number,
   ) {
     this.exports = new Exports(server, address);
+    this.responses = new ResponseQueue(server.runtime, server.unread, (reason) => {
+      server.runtime.log.warn({ address, reason }, "an NFS connection was reset");
+      this.reset();
+    });
     this.sessionTimer = server.runtime.scheduler.after(limits.nfsSessionWithinMs, () => this.reset());
+  }
+
+  get heldUpMs(): number {
+    return this.queue.length > 0 ? this.server.runtime.clock.monotonicMs() : this.readAgainMs;
   }
 
   bind(onEnd: () => void): void {
@@ -74,6 +86,7 @@ export class ServerConnection implements Connection {
     if (this.isEnded) return;
     this.isEnded = true;
     this.sessionTimer.cancel();
+    this.responses.end();
     this.transport.reset();
     for (const listener of this.onEnd) listener();
   }
@@ -85,25 +98,39 @@ export class ServerConnection implements Connection {
   private async run(record: Buffer): Promise<void> {
     this.requests += 1;
     this.bytes += record.length;
+    const request = { bytes: record.length, reservedBytes: 0 };
     try {
-      const reply = await this.answer(new XdrReader(record));
-      if (!this.isEnded) await this.transport.send(endRecord(reply));
+      const reply = await this.answer(new XdrReader(record), request);
+      if (!this.isEnded) await this.responses.track(reply.length, this.transport.send(endRecord(reply)));
       doneWith(record);
     } catch (thrown) {
       this.abort(thrown);
     }
+    this.responses.release(request.reservedBytes);
     this.requests -= 1;
     this.bytes -= record.length;
     // In the next turn of the event loop: requests that are rejected wait for nothing, and would keep it.
-    if (this.queue.length > 0) this.server.runtime.scheduler.soon(() => this.serve());
+    if (this.queue.length === 0) return;
+    const { clock, scheduler } = this.server.runtime;
+    this.readAgainMs = clock.monotonicMs();
+    scheduler.soon(() => this.serve());
   }
 
-  private async answer(args: XdrReader): Promise<XdrWriter> {
+  private async answer(args: XdrReader, request: Request): Promise<XdrWriter> {
     const { xid, rpcVersion, program, version, procedure, credential } = readCall(args);
     if (rpcVersion !== RPC_VERSION) return rpcMismatch(xid);
-    if (program !== NFS4_PROGRAM) return accepted(xid, "PROG_UNAVAIL");
-    if (version !== NFS_V4) return accepted(xid, "PROG_MISMATCH").u32(NFS_V4).u32(NFS_V4);
-    if (credential === null) return authError(xid, "AUTH_BADCRED");
+    if (program !== NFS4_PROGRAM) {
+      if (program === MOUNT_PROGRAM) this.noteMountFailure("it asks for the MOUNT protocol of NFS 3");
+      return accepted(xid, "PROG_UNAVAIL");
+    }
+    if (version !== NFS_V4) {
+      this.noteMountFailure(`it asks for NFS ${version}`);
+      return accepted(xid, "PROG_MISMATCH").u32(NFS_V4).u32(NFS_V4);
+    }
+    if (credential === null) {
+      this.noteMountFailure("it asks for a security flavor other than AUTH_SYS");
+      return authError(xid, "AUTH_BADCRED");
+    }
     if (procedure === NFSPROC4_NULL) return accepted(xid, "SUCCESS");
     if (procedure !== NFSPROC4_COMPOUND) return accepted(xid, "PROC_UNAVAIL");
     if (!this.exports.exist()) {
@@ -111,11 +138,18 @@ export class ServerConnection implements Connection {
       return authError(xid, "AUTH_TOOWEAK");
     }
     const reply = accepted(xid, "SUCCESS");
-    await processCompound(new Compound(this.server, this, this.exports, credential), args, reply);
+    await processCompound(new Compound(this.server, this, this.exports, credential, request), args, reply);
     return reply;
   }
 
+  private noteMountFailure(reason: string): void {
+    this.server.mountFailures.note(this, this.exports, reason);
+  }
+
+  /** One line for a connection, however many requests it sends. */
   private noteRejection(reason: string, message: string): void {
+    if (this.isRejected) return;
+    this.isRejected = true;
     this.server.rejections.note({ protocol: "nfs", address: this.address, user: "", reason }, message);
   }
 }

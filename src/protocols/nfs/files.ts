@@ -93,16 +93,35 @@ function unlessStale<T>(
 }
 
 /** Runs `use` with share and path of a name in a directory. */
-export function atEntry<T>(
+export async function atEntry<T>(
   compound: Compound,
   directory: ShareFile,
   name: string,
   use: (at: { share: string; path: string }, expected: v1.IExpectedFiles) => Promise<T>,
 ): Promise<T> {
   const { share } = directory.export;
-  return atPath(compound, directory, (path) =>
-    use({ share, path: childPath(path, name) }, { directoryId: directory.fileId }),
-  );
+  try {
+    return await atPath(compound, directory, (path) =>
+      use({ share, path: childPath(path, name) }, { directoryId: directory.fileId }),
+    );
+  } catch (thrown) {
+    // No path leads through a file, which the file node cannot tell from a directory that has gone.
+    if (hasCode(thrown, ErrorCode.STALE_FILE_ID) || hasCode(thrown, ErrorCode.OBJECT_PATH_NOT_FOUND))
+      await needDirectory(compound, directory);
+    throw thrown;
+  }
+}
+
+export async function needDirectory(compound: Compound, file: ShareFile): Promise<void> {
+  if (!(await infoOf(compound, file)).directory) throw new NfsError("NOTDIR");
+}
+
+/** For LOOKUP, LOOKUPP and OPEN, which tell a client that it has to follow a symbolic link. */
+export function symlinkOr(file: ShareFile): (thrown: unknown) => never {
+  return (thrown) => {
+    const isNoDirectory = thrown instanceof NfsError && thrown.status === "NOTDIR";
+    throw isNoDirectory && file.info?.posix?.symlink ? new NfsError("SYMLINK") : thrown;
+  };
 }
 
 export async function statOf(

@@ -34,16 +34,26 @@ export interface SessionId {
   readonly clientId: bigint;
   /** The sequence id of its CREATE_SESSION. */
   readonly number: number;
+  /** Sessions that a client has at the same time differ in it, and so use different slots of the log. */
+  readonly lane: number;
   readonly slots: number;
 }
 
+const LANE_UNIT = 2 ** 16;
+
 export function readSessionId(reader: XdrReader): SessionId {
-  return { clientId: reader.u64(), number: reader.u32(), slots: reader.u32() };
+  const [clientId, number, rest] = [reader.u64(), reader.u32(), reader.u32()];
+  return { clientId, number, lane: Math.floor(rest / LANE_UNIT), slots: rest % LANE_UNIT };
 }
 
-export function writeSessionId(writer: XdrWriter, { clientId, number, slots }: SessionId): XdrWriter {
-  return writer.u64(clientId).u32(number).u32(slots);
+export function writeSessionId(writer: XdrWriter, { clientId, number, lane, slots }: SessionId): XdrWriter {
+  return writer
+    .u64(clientId)
+    .u32(number)
+    .u32(lane * LANE_UNIT + slots);
 }
+
+export const FIRST_SESSION = 1;
 
 /** Each takes 2^36 sequences of the 2^53 that a request id has. */
 export const SESSION_NUMBER_MAX = 2 ** 17 - 1;
@@ -55,7 +65,10 @@ export function requestIdOf(
   sequenceId: number,
   place: number,
 ): v1.IRequestId {
-  return { slot, sequence: (session.number * 2 ** 32 + sequenceId) * limits.nfsOperationsMax + place };
+  return {
+    slot: session.lane * limits.slotsPerSession + slot,
+    sequence: (session.number * 2 ** 32 + sequenceId) * limits.nfsOperationsMax + place,
+  };
 }
 
 /** Of the two halves of a stateid's `other`. */

@@ -1,5 +1,7 @@
+import type { Runtime, Timer } from "../../runtime/api.js";
 import { limits } from "../../wire/limits.js";
 import { digestOf } from "./ids.js";
+import { Unanswered } from "./model.js";
 
 /** Those below are reserved (RFC 8881, 18.23.3). */
 export const FIRST_COOKIE = 3;
@@ -42,39 +44,126 @@ export class Listing {
   }
 }
 
+/** A directory, as the clients of one account see it. */
+export interface Directory {
+  /** Names the principal and the share. */
+  readonly account: string;
+  readonly fileId: string;
+  /** Its change attribute at present. */
+  readonly change: bigint;
+  read(): Promise<Listing>;
+}
+
+interface Kept {
+  readonly listing: Listing;
+  /** From before the names were read. */
+  readonly change: bigint;
+  /** A program that removes files while it lists them must not have all names read for each page. */
+  readonly rereadAfterMs: number;
+  usedMs: number;
+}
+
+/** Reads of one directory: one runs, and all requests that come meanwhile share the next. */
+interface Reads {
+  running: Promise<unknown>;
+  next: Promise<Listing> | null;
+}
+
 const KEPT_MAX = 256;
+/** A directory that keeps changing is read for at most this part of the time. */
+const READING_SHARE = 0.1;
 
-/** The listings that clients are in the middle of, so that a directory is read once for all its pages. */
+/** The listings that clients are in the middle of, so that a directory is read once for all pages of all clients of an account. */
 export class Listings {
-  private readonly kept = new Map<string, { readonly listing: Promise<Listing>; size: number }>();
+  /** The least recently used first. */
+  private readonly kept = new Map<string, Kept>();
+  private readonly reads = new Map<string, Reads>();
+  /** By account: the ends of the reads that run. */
+  private readonly running = new Map<string, Set<Promise<unknown>>>();
+  private timer: Timer | null = null;
 
-  /** `key` names client and directory. A listing from its start is always read again. */
-  of(key: string, isStart: boolean, read: () => Promise<Listing>): Promise<Listing> {
-    const known = isStart ? undefined : this.kept.get(key);
-    const entry = known ?? { listing: read(), size: 0 };
+  constructor(private readonly runtime: Pick<Runtime, "clock" | "scheduler">) {}
+
+  /** The first page comes from a read that begins after the request, so it has all that was acknowledged before. */
+  async of(directory: Directory, isStart: boolean): Promise<Listing> {
+    const key = keyOf(directory);
+    const kept = isStart ? undefined : this.kept.get(key);
+    const nowMs = this.runtime.clock.monotonicMs();
+    if (kept === undefined || (kept.change !== directory.change && nowMs >= kept.rereadAfterMs))
+      return this.readNext(directory);
     this.kept.delete(key);
-    this.kept.set(key, entry);
-    if (known === undefined)
-      entry.listing.then(
-        ({ size }) => {
-          entry.size = size;
-          this.trim();
-        },
-        () => this.end(key),
-      );
-    return entry.listing;
+    this.kept.set(key, { ...kept, usedMs: nowMs });
+    return kept.listing;
   }
 
-  end(key: string): void {
-    this.kept.delete(key);
+  /** It has fitted into one response, so no client comes back for more. */
+  forget(directory: Directory): void {
+    this.kept.delete(keyOf(directory));
+  }
+
+  private readNext(directory: Directory): Promise<Listing> {
+    const key = keyOf(directory);
+    const reads = this.reads.get(key) ?? { running: Promise.resolve(), next: null };
+    // The client that has asked first may leave meanwhile.
+    if (reads.next !== null)
+      return reads.next.catch((thrown: unknown) =>
+        thrown instanceof Unanswered ? this.readNext(directory) : Promise.reject(thrown),
+      );
+    const read = reads.running.then(() =>
+      this.whenAdmitted(directory.account, () => {
+        reads.next = null;
+        return this.read(directory);
+      }),
+    );
+    const ended = Promise.allSettled([read]).then(() => {
+      if (reads.running === ended) this.reads.delete(key);
+    });
+    reads.running = ended;
+    reads.next = read;
+    this.reads.set(key, reads);
+    return read;
+  }
+
+  private async whenAdmitted(account: string, read: () => Promise<Listing>): Promise<Listing> {
+    const running = this.running.get(account) ?? new Set();
+    this.running.set(account, running);
+    while (running.size >= limits.nfsListingsReadMax) await Promise.race(running);
+    const listing = read();
+    const ended: Promise<unknown> = Promise.allSettled([listing]).then(() => running.delete(ended));
+    running.add(ended);
+    return listing;
+  }
+
+  private async read(directory: Directory): Promise<Listing> {
+    const { clock } = this.runtime;
+    const fromMs = clock.monotonicMs();
+    const listing = await directory.read();
+    const usedMs = clock.monotonicMs();
+    const rereadAfterMs = fromMs + (usedMs - fromMs) / READING_SHARE;
+    this.forget(directory);
+    this.kept.set(keyOf(directory), { listing, change: directory.change, rereadAfterMs, usedMs });
+    this.trim();
+    return listing;
   }
 
   private trim(): void {
-    let names = [...this.kept.values()].reduce((sum, { size }) => sum + size, 0);
-    for (const [key, { size }] of this.kept) {
-      if (names <= limits.nfsListedNamesMax && this.kept.size <= KEPT_MAX) return;
+    const { clock, scheduler } = this.runtime;
+    const idleSinceMs = clock.monotonicMs() - limits.nfsListingIdleMs;
+    let names = [...this.kept.values()].reduce((sum, { listing }) => sum + listing.size, 0);
+    for (const [key, { listing, usedMs }] of this.kept) {
+      if (names <= limits.nfsKeptNamesMax && this.kept.size <= KEPT_MAX && usedMs > idleSinceMs) {
+        this.timer ??= scheduler.after(usedMs - idleSinceMs, () => {
+          this.timer = null;
+          this.trim();
+        });
+        return;
+      }
       this.kept.delete(key);
-      names -= size;
+      names -= listing.size;
     }
   }
+}
+
+function keyOf({ account, fileId }: Directory): string {
+  return `${account}/${fileId}`;
 }

@@ -1,5 +1,6 @@
 import type { FileNode } from "../../filenode/api.js";
 import type { Runtime } from "../../runtime/api.js";
+import type { ResponseQueue } from "./responses.js";
 
 /** What the NFS server needs of its node. */
 export interface NfsParts {
@@ -11,6 +12,10 @@ export interface NfsParts {
   clusterUid(): string;
   /** The last log entry that this node has applied. */
   revision(): number;
+  /** Whether the cluster's version keeps a client's sessions in the log. */
+  keepsClientRecords(): boolean;
+  /** How long a silent client keeps its opens and locks. */
+  readonly stateMs: number;
   isDrained?(): boolean;
 }
 
@@ -21,6 +26,9 @@ export interface Connection {
   /** Committed before the connection was established (`accept-floor.ts`). */
   readonly revision: number;
   readonly isEnded: boolean;
+  /** The last time, on the monotonic clock, at which the node did not read it. */
+  readonly heldUpMs: number;
+  readonly responses: ResponseQueue;
   /** It carries a session. `onEnd` is called when it ends. */
   bind(onEnd: () => void): void;
   /** The client connects again, and repeats what was not answered. */

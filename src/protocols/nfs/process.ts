@@ -1,10 +1,11 @@
 /** The COMPOUND procedure (RFC 8881, 16.2). */
 import { NFS_OPERATIONS, whoMay } from "../../access/table.js";
 import { limits } from "../../wire/limits.js";
-import type { Compound } from "./compound.js";
+import { type Compound, responseLength } from "./compound.js";
 import { PSEUDO_ROOT } from "./filehandles.js";
 import { Unanswered } from "./model.js";
 import { OPERATIONS, STATUSES } from "./operations/index.js";
+import { checkResponse } from "./operations/sessions.js";
 import { LAST_OPCODE, Op, OP_ILLEGAL, OP_NAMES, type OpName } from "./wire/opcodes.js";
 import { NFS4_OK, NfsError, nfsErrorOf, Status } from "./wire/status.js";
 import type { XdrReader, XdrWriter } from "./wire/xdr.js";
@@ -39,6 +40,7 @@ export async function processCompound(compound: Compound, args: XdrReader, reply
     throw thrown;
   } finally {
     compound.sequence?.slot.leave(cached);
+    compound.sequence?.renew();
   }
 }
 
@@ -47,9 +49,15 @@ async function runAll(compound: Compound, args: XdrReader, reply: XdrWriter): Pr
   const statusAt = reply.position;
   const countAt = reply.u32(NFS4_OK).opaque(args.opaque(TAG_BYTES_MAX)).position;
   reply.u32(0);
-  const lastOpcode = LAST_OPCODE.get(args.u32());
-  const count = args.u32();
-  if (lastOpcode === undefined) return reply.patch(statusAt, Status.MINOR_VERS_MISMATCH);
+  const [minorVersion, count] = [args.u32(), args.u32()];
+  const lastOpcode = LAST_OPCODE.get(minorVersion);
+  if (lastOpcode === undefined) {
+    const { server, connection, exports } = compound;
+    server.mountFailures.note(connection, exports, `it asks for NFS 4.${minorVersion}`);
+    return reply.patch(statusAt, Status.MINOR_VERS_MISMATCH);
+  }
+  compound.minorVersion = minorVersion;
+  compound.count = count;
   for (let place = 0; place < count && compound.cachedReply === null; place++) {
     const sent = args.u32();
     const opcode = sent >= Op.ACCESS && sent <= lastOpcode ? sent : OP_ILLEGAL;
@@ -57,13 +65,16 @@ async function runAll(compound: Compound, args: XdrReader, reply: XdrWriter): Pr
     reply.patch(countAt, place + 1);
     const resultAt = reply.u32(opcode).position;
     compound.place = place;
+    await compound.step();
     try {
       if (opcode === OP_ILLEGAL) throw new NfsError("OP_ILLEGAL");
       checkPlace(name, place, count);
       if (name === undefined) throw new NfsError("NOTSUPP");
       authorize(compound, name);
       await OPERATIONS[name](compound, args, reply.u32(NFS4_OK));
-      if (reply.length > limits.nfsRecordBytesMax) throw new NfsError("REP_TOO_BIG");
+      const { sequence } = compound;
+      if (sequence !== null)
+        checkResponse(sequence.session.limits, sequence.cachesThis, responseLength(reply));
       meter.count("nfs_operations", 1, { operation: name, status: "OK" });
     } catch (thrown) {
       const { status, body } = errorOf(compound, name, thrown);

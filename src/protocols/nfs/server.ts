@@ -13,7 +13,10 @@ import type { NfsServer } from "./compound.js";
 import { ServerConnection, type Transport } from "./connection.js";
 import { Listings } from "./listings.js";
 import type { NfsParts } from "./model.js";
+import { MountFailures } from "./mount-failures.js";
 import { Paths } from "./paths.js";
+import { UnreadResponses } from "./responses.js";
+import { Turns } from "./turns.js";
 import { recordFramer } from "./wire/rpc.js";
 
 /** TCP keepalive probes begin after this much silence. */
@@ -27,7 +30,10 @@ export function nfsServer(parts: NfsParts, onDropped = () => {}): NfsServer {
     ...parts,
     clients: new Clients(parts, onDropped),
     paths: new Paths(),
-    listings: new Listings(),
+    listings: new Listings(parts.runtime),
+    turns: new Turns(parts.runtime.scheduler),
+    unread: new UnreadResponses(),
+    mountFailures: new MountFailures(parts.runtime),
     rejections: new RejectionLog(parts.runtime),
   };
 }
@@ -61,7 +67,9 @@ export function nfsProtocol(parts: NfsParts, listener: Listener): Protocol {
         connection.reset();
         floor.raise();
       });
-      if (strangers.size > limits.nfsStrangersMax && strangers.has(connection)) connection.reset();
+      const ofAddress = [...connections].filter(({ address }) => address === connection.address);
+      const isOneStrangerTooMany = strangers.size > limits.nfsStrangersMax && strangers.has(connection);
+      if (isOneStrangerTooMany || ofAddress.length > limits.nfsConnectionsPerAddressMax) connection.reset();
     });
   const pause = new ListenPause("NFS", parts.runtime, {
     shut,

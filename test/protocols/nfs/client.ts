@@ -34,9 +34,9 @@ export class Calls {
   }
 }
 
-export async function overTcp(port: number, host = "127.0.0.1"): Promise<Wire> {
+export async function overTcp(port: number, host = "127.0.0.1", from?: string): Promise<Wire> {
   const calls = new Calls();
-  const socket = connect({ port, host, noDelay: true });
+  const socket = connect({ port, host, noDelay: true, ...(from ? { localAddress: from } : {}) });
   socket.on("data", (bytes: Buffer) => calls.framer.take(bytes)).on("close", () => calls.end());
   await once(socket, "connect");
   socket.on("error", () => {});
@@ -142,8 +142,8 @@ export class NfsTalker {
     return this;
   }
 
-  async newSession(number: number): Promise<void> {
-    [{ sessionId: this.sessionId }] = await this.alone(ops.createSession(this.clientId, number));
+  async newSession(number: number, channel?: ops.Channel): Promise<void> {
+    [{ sessionId: this.sessionId }] = await this.alone(ops.createSession(this.clientId, number, channel));
     this.sequenceIds = [];
   }
 

@@ -110,7 +110,7 @@ describe("NFS exports", () => {
     );
     for (const operation of [ops.open("f"), ops.open("g", { access: ops.READ, create: "unchecked" })])
       assert.equal(await a.statusOn(a.root, operation), "ACCESS");
-    assert.equal(await a.statusOn(fh, ops.lock(file.stateid)), "ACCESS");
+    assert.equal(await a.statusOn(fh, ops.lock(file.stateid)), "OPENMODE");
     await a.open("f", { access: ops.READ, create: "unchecked", size: 0 });
     assert.equal(await a.read(file), "text");
   });

@@ -18,7 +18,7 @@ describe("files over NFS", () => {
       committed: 2,
       verifier: 1n,
     });
-    assert.deepEqual(await a.on(fh, ops.read(stateid, 3, 2 ** 30)), { isEnd: false, data });
+    assert.deepEqual(await a.on(fh, ops.read(stateid, 3, 2 ** 30)), { isEnd: true, data });
     assert.deepEqual(await a.on(fh, ops.read(stateid, 4, data.length)), {
       isEnd: true,
       data: data.subarray(1),
@@ -26,7 +26,7 @@ describe("files over NFS", () => {
     assert.deepEqual(await a.on(fh, ops.read(stateid, 2n ** 63n)), { isEnd: true, data: Buffer.alloc(0) });
     assert.equal(await a.statusOn(fh, ops.write(stateid, 2n ** 53n - 1n, "x")), "FBIG");
     const whole = ops.read(stateid, 0, data.length);
-    assert.equal(await a.status(ops.putfh(fh), whole, whole), "REP_TOO_BIG");
+    assert.equal(await a.status(ops.putfh(fh), whole, whole, whole), "REP_TOO_BIG");
   });
 
   it("reads and writes without an open, and reads through an open for writing", async () => {
@@ -94,7 +94,7 @@ describe("files over NFS", () => {
     const { a } = at;
     const fh = await a.put("f", "text");
     const first = await a.open("f", { access: ops.READ });
-    assert.equal(await a.statusOn(fh, ops.write(first.stateid, 0, "x")), "ACCESS");
+    assert.equal(await a.statusOn(fh, ops.write(first.stateid, 0, "x")), "OPENMODE");
     const second = (await a.on(fh, ops.open(null, { access: ops.WRITE }))).stateid;
     await a.on(fh, ops.write(second, 0, "n"));
     const third = await a.on(fh, ops.downgrade(second, ops.READ));

@@ -83,10 +83,10 @@ function settings(to: XdrWriter, { size, mode, owner, group, modified }: Setting
   return writeBitmap(to, bits).opaque(values);
 }
 
-export const exchangeId = (host: string, boot: number) =>
+export const exchangeId = (host: string, boot: number, asked = 0) =>
   op(
     "EXCHANGE_ID",
-    (to) => to.u64(boot).string(host).u32(0).u32(0).u32(0),
+    (to) => to.u64(boot).string(host).u32(asked).u32(0).u32(0),
     (from) => {
       const [clientId, sequenceId, flags] = [from.u64(), from.u32(), from.u32(), from.u32(), from.u64()];
       const [owner, scope] = [text(from), text(from), from.u32()];
@@ -94,19 +94,25 @@ export const exchangeId = (host: string, boot: number) =>
     },
   );
 
-export const createSession = (clientId: bigint, sequenceId: number, slots = 64) =>
+export interface Channel {
+  readonly flags?: number;
+  readonly requestBytes?: number;
+  readonly responseBytes?: number;
+  readonly cachedBytes?: number;
+  readonly operations?: number;
+  readonly slots?: number;
+}
+
+export const createSession = (clientId: bigint, sequenceId: number, asked: Channel = {}) =>
   op(
     "CREATE_SESSION",
     (to) => {
-      to.u64(clientId).u32(sequenceId).u32(3);
-      for (const count of [slots, 1])
-        to.u32(0)
-          .u32(2 ** 21)
-          .u32(2 ** 21)
-          .u32(8192)
-          .u32(100)
-          .u32(count)
-          .u32(0);
+      const { requestBytes = 2 ** 21, responseBytes = 2 ** 21, cachedBytes = 8192, operations = 100 } = asked;
+      to.u64(clientId)
+        .u32(sequenceId)
+        .u32(asked.flags ?? 3);
+      for (const slots of [asked.slots ?? 64, 1])
+        for (const word of [0, requestBytes, responseBytes, cachedBytes, operations, slots, 0]) to.u32(word);
       to.u32(0).u32(1).u32(0);
     },
     (from) => {
@@ -116,13 +122,22 @@ export const createSession = (clientId: bigint, sequenceId: number, slots = 64) 
     },
   );
 
-export const sequence = (sessionId: Buffer, slot: number, sequenceId: number) =>
+export const sequence = (sessionId: Buffer, slot: number, sequenceId: number, cachesThis = false) =>
   op(
     "SEQUENCE",
-    (to) => to.fixed(sessionId).u32(sequenceId).u32(slot).u32(slot).bool(false),
+    (to) => to.fixed(sessionId).u32(sequenceId).u32(slot).u32(slot).bool(cachesThis),
     (from) => void from.fixed(36),
   );
 
+export const bindConnToSession = (sessionId: Buffer, direction: number) =>
+  op(
+    "BIND_CONN_TO_SESSION",
+    (to) => to.fixed(sessionId).u32(direction).bool(false),
+    (from) => void from.fixed(24),
+  );
+
+export const reclaimComplete = op("RECLAIM_COMPLETE", (to) => to.bool(false));
+export const freeStateid = (id: Buffer) => op("FREE_STATEID", (to) => to.fixed(id));
 export const destroySession = (sessionId: Buffer) => op("DESTROY_SESSION", (to) => to.fixed(sessionId));
 export const destroyClientid = (clientId: bigint) => op("DESTROY_CLIENTID", (to) => to.u64(clientId));
 export const putrootfh = op("PUTROOTFH");
@@ -213,11 +228,12 @@ export const close = (id: Buffer) => op("CLOSE", (to) => to.u32(0).fixed(id), st
 export const downgrade = (id: Buffer, access: number) =>
   op("OPEN_DOWNGRADE", (to) => to.fixed(id).u32(0).u32(access).u32(0), stateid);
 
-export const testStateid = (id: Buffer) =>
+/** True: all are valid. */
+export const testStateid = (...ids: Buffer[]) =>
   op(
     "TEST_STATEID",
-    (to) => to.u32(1).fixed(id),
-    (from) => [from.u32(), from.u32()][1] === 0,
+    (to) => to.u32(ids.length).fixed(Buffer.concat(ids)),
+    (from) => from.array(ids.length, () => from.u32()).every((status) => status === 0),
   );
 
 export const read = (id: Buffer, offset: number | bigint = 0, length = 4096) =>

@@ -22,14 +22,14 @@ describe("NFS clients and sessions", () => {
   });
 
   it("grants a persistent session within its limits, and the same one to a retry", async () => {
-    const [made] = await at.a.alone(ops.createSession(at.a.clientId, 2, 1000));
+    const [made] = await at.a.alone(ops.createSession(at.a.clientId, 2, { slots: 1000 }));
     assert.deepEqual(
       [made.flags, made.slots, made.operations],
       [1, limits.slotsPerSession, limits.nfsOperationsMax],
     );
-    assert.deepEqual(await at.a.alone(ops.createSession(at.a.clientId, 2, 1000)), [made]);
-    assert.equal((await at.a.send([ops.createSession(at.a.clientId, 1)])).status, "SEQ_MISORDERED");
-    assert.equal(await at.a.status(), "BADSESSION");
+    assert.deepEqual(await at.a.alone(ops.createSession(at.a.clientId, 2, { slots: 1000 })), [made]);
+    for (const number of [1, 4])
+      assert.equal((await at.a.send([ops.createSession(at.a.clientId, number)])).status, "SEQ_MISORDERED");
     assert.equal((await at.a.send([ops.createSession(7n, 1)])).status, "STALE_CLIENTID");
   });
 
@@ -64,7 +64,7 @@ describe("NFS clients and sessions", () => {
 
   it("request ids grow with session, sequence id and place, and stay exact", () => {
     const idOf = (number: number, sequenceId: number, place: number) =>
-      requestIdOf({ clientId: 1n, number, slots: 1 }, 0, sequenceId, place).sequence ?? 0;
+      requestIdOf({ clientId: 1n, number, lane: 0, slots: 1 }, 0, sequenceId, place).sequence ?? 0;
     const last = limits.nfsOperationsMax - 1;
     assert.equal(idOf(1, 1, last) + 1, idOf(1, 2, 0));
     assert.equal(idOf(1, 2 ** 32 - 1, last) + 1, idOf(2, 0, 0));
@@ -142,7 +142,7 @@ describe("NFS clients and sessions", () => {
       await b.close(await b.open("f"));
       world.pass(limits.nfsStateMs - 2_000);
       assert.equal(await b.statusOn(file.fh, ops.lockt()), "DENIED");
-      world.pass(3_000);
+      for (let second = 0; second < 3; second++) world.pass(1_000);
       await world.until(Promise.resolve());
       assert.equal(await b.statusOn(file.fh, ops.lockt()), "OK");
       assert.equal(await a.status(), "BADSESSION");

@@ -7,15 +7,22 @@ import type { NfsParts } from "../../../src/protocols/nfs/model.js";
 import { nfsServer } from "../../../src/protocols/nfs/server.js";
 import type { SmbServer } from "../../../src/protocols/smb/model.js";
 import type { AuditEntry } from "../../../src/runtime/audit.js";
+import { supports } from "../../../src/state/versions.js";
 import { memoryLog } from "../../../src/testing/memory-runtime.js";
 import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
 import { type MemoryFaults, MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
+import { limits } from "../../../src/wire/limits.js";
 import { quiet, type TestNode, World } from "../../filenode/world.js";
 import { smbServer } from "../smb/world.js";
 import { Calls, NfsTalker, type Wire } from "./client.js";
 
 export const HOST = "192.0.2.1";
 const STEP_MS = 20;
+
+export interface WorldWire extends Wire {
+  /** As `call`, but no time passes. */
+  send(record: Buffer): Promise<Buffer | null>;
+}
 
 /** Three nodes behind one virtual IP, over shares in memory. Time passes only while a client waits. */
 export class NfsWorld extends World {
@@ -25,9 +32,12 @@ export class NfsWorld extends World {
   /** The node that has the virtual IP. */
   serving = "n1";
   clusterUid = "0".repeat(32);
+  /** False: as in a cluster of version 10. */
+  keepsClientRecords = true;
   rights: (principal: string, share: string) => ShareRight = () => "write";
   /** Of the share `demo`, at all nodes. */
-  storageFaults: (...call: [...Parameters<MemoryFaults>, node: string]) => ReturnType<MemoryFaults> = () => {};
+  storageFaults: (...call: [...Parameters<MemoryFaults>, node: string]) => ReturnType<MemoryFaults> =
+    () => {};
   private readonly other = new MemoryShare(() => 1_700_000_000_000);
   private readonly exposures = new Map<string, Exposure>();
   private readonly servers = new Map<string, NfsServer>();
@@ -68,6 +78,9 @@ export class NfsWorld extends World {
       shares: () => ["demo", "other"],
       clusterUid: () => this.clusterUid,
       revision: () => this.revision,
+      keepsClientRecords: () =>
+        this.keepsClientRecords && supports(this.coordinator.state.cluster(), "clientRecords"),
+      stateMs: limits.nfsStateMs,
     };
   }
 
@@ -97,12 +110,21 @@ export class NfsWorld extends World {
     this.serving = `n${(Number(this.serving.slice(1)) % 3) + 1}`;
   }
 
-  connect(address = HOST, name = this.serving): Wire {
+  /** `read`: resolves when the client reads the response. */
+  connect(address = HOST, name = this.serving, read?: () => Promise<void> | void): WorldWire {
     const calls = new Calls();
+    let end = () => {};
+    const ended = new Promise<void>((resolve) => (end = resolve));
     const transport = {
-      send: async (pieces: readonly Uint8Array[]) => calls.framer.take(Buffer.concat(pieces)),
+      async send(pieces: readonly Uint8Array[]) {
+        if (read) await Promise.race([read(), ended]);
+        calls.framer.take(Buffer.concat(pieces));
+      },
       setReading() {},
-      reset: () => calls.end(),
+      reset() {
+        calls.end();
+        end();
+      },
     };
     const connection = new ServerConnection(
       this.servers.get(name) as NfsServer,
@@ -111,14 +133,12 @@ export class NfsWorld extends World {
       this.revision,
     );
     this.connections.get(name)?.push(connection);
-    return {
-      call: (record) => {
-        const reply = calls.expect(record);
-        connection.receive(record.subarray(4));
-        return this.until(reply);
-      },
-      close: () => connection.reset(),
+    const send = (record: Buffer) => {
+      const reply = calls.expect(record);
+      connection.receive(record.subarray(4));
+      return reply;
     };
+    return { send, call: (record) => this.until(send(record)), close: () => connection.reset() };
   }
 
   talker(host = "host", address = HOST, boot = 1): NfsTalker {

@@ -18,6 +18,7 @@ import { atPath, infoOf, statOf } from "../files.js";
 import { digestOf } from "../ids.js";
 import { NfsError } from "../wire/status.js";
 import { type XdrReader, XdrWriter } from "../wire/xdr.js";
+import { checkOpenMode } from "./stateids.js";
 
 const ACCESS4_READ = 0x01;
 const ACCESS4_LOOKUP = 0x02;
@@ -110,10 +111,16 @@ export const setattr: Operation = async (compound, args, result) => {
   const stateid = compound.readStateid(args);
   const settings = readSettings(args, compound.server.runtime.clock.wallMs());
   // The stateid counts only for the size.
-  if (stateid !== null && settings.size !== undefined)
-    file.handle = await compound.handleOf(file, stateid.open);
+  const handle =
+    stateid !== null && settings.size !== undefined && (await compound.handleOf(file, stateid.open));
+  if (handle) file.handle = handle;
   if (settings.bits.length > 0) {
-    const { stat } = await compound.change(file, (send) => setAttributes(compound, file, settings, send));
+    const { stat } = await compound
+      .change(file, (send) => setAttributes(compound, file, settings, send))
+      .catch(async (thrown: unknown) => {
+        if (handle) await checkOpenMode(compound, file, handle, thrown);
+        throw thrown;
+      });
     file.info = stat?.info ?? undefined;
     if (file.info !== undefined) compound.server.paths.saw(file, file.info);
   }

@@ -1,11 +1,10 @@
 /** The operations that set and tell the current filehandle. */
-import { ErrorCode } from "../../../wire/errors.js";
 import { parentOf } from "../../../wire/paths.js";
 import type { Compound, Operation } from "../compound.js";
 import { filehandleOf, NFS4_FHSIZE, type NfsFile, parseFilehandle, PSEUDO_ROOT } from "../filehandles.js";
-import { atPath, infoOf, lookUp, readName } from "../files.js";
+import { atPath, lookUp, needDirectory, readName, symlinkOr } from "../files.js";
 import { AUTH_SYS } from "../wire/rpc.js";
-import { hasCode, NfsError } from "../wire/status.js";
+import { NfsError } from "../wire/status.js";
 import type { XdrWriter } from "../wire/xdr.js";
 
 export const putrootfh: Operation = (compound) => void (compound.current = { file: PSEUDO_ROOT });
@@ -37,27 +36,18 @@ async function entryNamed(compound: Compound, name: string): Promise<NfsFile> {
   const { file } = compound;
   if (file === PSEUDO_ROOT) {
     const found = compound.exports.named(name);
-    if (found === undefined) throw new NfsError("NOENT");
-    return { export: found, fileId: "" };
+    if (found !== undefined) return { export: found, fileId: "" };
+    const reason = `it asks for /${name}, which is not the name of a share that is exported to it`;
+    compound.server.mountFailures.note(compound.connection, compound.exports, reason);
+    throw new NfsError("NOENT");
   }
-  try {
-    return await lookUp(compound, file, name);
-  } catch (thrown) {
-    if (hasCode(thrown, ErrorCode.STALE_FILE_ID) || hasCode(thrown, ErrorCode.OBJECT_PATH_NOT_FOUND))
-      await needDirectory(compound);
-    throw thrown;
-  }
-}
-
-async function needDirectory(compound: Compound): Promise<void> {
-  const { directory, posix } = await infoOf(compound, compound.shareFile("INVAL"));
-  if (!directory) throw new NfsError(posix?.symlink ? "SYMLINK" : "NOTDIR");
+  return lookUp(compound, file, name).catch(symlinkOr(file));
 }
 
 export const lookupp: Operation = async (compound) => {
   const file = compound.shareFile("NOENT");
   if (file.fileId === "") return void (compound.current = { file: PSEUDO_ROOT });
-  await needDirectory(compound);
+  await needDirectory(compound, file).catch(symlinkOr(file));
   const { share } = file.export;
   const parent = await atPath(compound, file, async (path) => {
     const above = parentOf(path);

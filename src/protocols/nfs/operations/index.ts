@@ -6,9 +6,10 @@ import * as handles from "./filehandles.js";
 import { commit, read, write } from "./io.js";
 import { lock, lockt, locku } from "./locks.js";
 import { create, link, remove, rename } from "./names.js";
-import { close, freeStateid, open, openDowngrade, testStateid } from "./opens.js";
+import { close, open, openDowngrade } from "./opens.js";
 import { readdir } from "./readdir.js";
 import * as sessions from "./sessions.js";
+import { freeStateid, testStateid } from "./stateids.js";
 
 export const OPERATIONS: Readonly<Record<OpName, Operation>> = {
   ACCESS: accessOf,

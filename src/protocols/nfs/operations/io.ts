@@ -8,6 +8,7 @@ import { atPath } from "../files.js";
 import type { Stateid } from "../ids.js";
 import { hasCode, NfsError } from "../wire/status.js";
 import { OPEN4_SHARE_READ, OPEN4_SHARE_WRITE, sharingOf } from "./opens.js";
+import { checkOpenMode } from "./stateids.js";
 
 const FILE_SYNC4 = 2;
 /** Every write is on stable storage before its response, so no client ever has to send one again. */
@@ -25,6 +26,7 @@ async function through(compound: Compound, file: ShareFile, stateid: Stateid | n
     file.handle = handle;
     return response;
   } catch (thrown) {
+    if (use === OPEN4_SHARE_WRITE) await checkOpenMode(compound, file, handle, thrown);
     // A client reads through an open for writing to fill the rest of a page (RFC 8881, 9.1.2).
     if (use !== OPEN4_SHARE_READ || !hasCode(thrown, ErrorCode.ACCESS_DENIED)) throw thrown;
     return withoutOpen(compound, file, use, io);
@@ -61,7 +63,8 @@ export const read: Operation = async (compound, args, result) => {
   const file = compound.shareFile("ISDIR");
   const [stateid, sent] = [compound.readStateid(args), args.u64()];
   const offset = Math.min(Number(sent), Number.MAX_SAFE_INTEGER);
-  const length = Math.min(args.u32(), limits.pieceBytesMax, Number.MAX_SAFE_INTEGER - offset);
+  const wanted = Math.min(args.u32(), limits.pieceBytesMax, Number.MAX_SAFE_INTEGER - offset);
+  const length = await compound.reserve(result, wanted);
   const { read } = await through(compound, file, stateid, OPEN4_SHARE_READ, (handle) =>
     compound.call(file, { read: { handle, offset, length } }),
   );

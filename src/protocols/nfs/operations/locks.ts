@@ -9,7 +9,8 @@ import type { ShareFile } from "../filehandles.js";
 import { bytesOfKey, keyOf, type Stateid, writeStateid } from "../ids.js";
 import { hasCode, NfsError } from "../wire/status.js";
 import type { XdrReader, XdrWriter } from "../wire/xdr.js";
-import { readOwner, readOwnStateid } from "./opens.js";
+import { readOwner } from "./opens.js";
+import { checkOpenMode, readOwnStateid } from "./stateids.js";
 
 const READ_LT = 1;
 const WRITE_LT = 2;
@@ -47,6 +48,7 @@ function readLocker(compound: Compound, args: XdrReader): Stateid {
 function readLockStateid(compound: Compound, args: XdrReader): Stateid {
   const stateid = readOwnStateid(compound, args);
   if (stateid.lockOwner === 0) throw new NfsError("BAD_STATEID");
+  if (compound.sequence?.attempt === "new") compound.client.lockStateids.needCurrent(stateid);
   return stateid;
 }
 
@@ -57,8 +59,9 @@ function writeLockStateid(
   stateid: Stateid,
   { lock }: v1.IFileResponse,
 ): void {
-  const seqid = num(lock?.revision) % 2 ** 32 || 1;
-  writeStateid(result, compound.writeStateid({ ...stateid, seqid }));
+  const changed = { ...stateid, seqid: num(lock?.revision) % 2 ** 32 || 1 };
+  compound.client.lockStateids.given(changed);
+  writeStateid(result, compound.writeStateid(changed));
 }
 
 export const lock: Operation = async (compound, args, result) => {
@@ -72,6 +75,7 @@ export const lock: Operation = async (compound, args, result) => {
   try {
     writeLockStateid(compound, result, stateid, await compound.change(file, take, blocks));
   } catch (thrown) {
+    if (exclusive) await checkOpenMode(compound, file, posixLock.handle, thrown);
     if (!hasCode(thrown, ErrorCode.LOCK_NOT_GRANTED) && !hasCode(thrown, ErrorCode.CANCELLED)) throw thrown;
     // The lock that was in the way may have gone since.
     throw denied((await conflictOf(compound, file, wanted)) ?? { ...range, exclusive });

@@ -6,12 +6,13 @@ import { limits } from "../../../wire/limits.js";
 import { Attribute, readSettings, type Settings, writeBitmap } from "../attributes.js";
 import type { Compound, Operation, Send } from "../compound.js";
 import type { ShareFile } from "../filehandles.js";
-import { atEntry, atPath, entryOf, infoOf, lookUp, readName } from "../files.js";
-import { digestOf, KEY_BYTES, readStateid, type Stateid, writeStateid } from "../ids.js";
-import { hasCode, NFS4_OK, NfsError, nfsErrorOf, Status } from "../wire/status.js";
+import { atEntry, atPath, entryOf, infoOf, lookUp, readName, symlinkOr } from "../files.js";
+import { digestOf, KEY_BYTES, type Stateid, writeStateid } from "../ids.js";
+import { NfsError, nfsErrorOf } from "../wire/status.js";
 import type { XdrReader, XdrWriter } from "../wire/xdr.js";
 import { setAttributes } from "./attributes.js";
 import { afterwards, bitsAtCreate, labelsOf, writeChangeInfo } from "./names.js";
+import { readOwnStateid } from "./stateids.js";
 
 export const OPEN4_SHARE_READ = 1;
 export const OPEN4_SHARE_WRITE = 2;
@@ -30,7 +31,6 @@ const OPEN4_RESULT_PRESERVE_UNLINKED = 8;
 const OPEN_DELEGATE_NONE = 0;
 const NFS4_OPAQUE_LIMIT = 1024;
 const INVALID_STATEID: Stateid = { seqid: 2 ** 32 - 1, open: 0, lockOwner: 0 };
-const TESTED_MAX = 256;
 
 /** An open's access and share mode. It never keeps others from renaming or removing the file. */
 export function sharingOf(
@@ -60,13 +60,6 @@ function readSharing(args: XdrReader): ReturnType<typeof sharingOf> {
 export function readOwner(args: XdrReader): string {
   args.u64();
   return args.opaque(NFS4_OPAQUE_LIMIT).toString("hex");
-}
-
-/** The stateid of an open or of a lock: no special one. */
-export function readOwnStateid(compound: Compound, args: XdrReader): Stateid {
-  const stateid = compound.readStateid(args);
-  if (stateid === null) throw new NfsError("BAD_STATEID");
-  return stateid;
 }
 
 /** openflag4. The session is exactly-once, so an exclusive create needs no verifier. */
@@ -112,7 +105,7 @@ export const open: Operation = async (compound, args, result) => {
     disposition,
     kind: v1.HandleKind.PERSISTENT,
     wantFile: true,
-    timeoutMs: limits.nfsStateMs,
+    timeoutMs: compound.server.stateMs,
     handleId: account.newHandleId(current.export.share, compound.requestId),
     openOwner: digestOf(limits.guidBytes, owner),
     posix: creates ? await labelsOf(compound, current, settings) : null,
@@ -125,7 +118,9 @@ export const open: Operation = async (compound, args, result) => {
   const bits = isNew ? bitsAtCreate(settings) : [];
   compound.current = { file };
   if (settings.size === 0 && (isNew || (await truncate(compound, file)))) bits.unshift(Attribute.size);
-  writeOpenStateid(compound, result, reply);
+  const stateid = writeOpenStateid(compound, result, reply);
+  if (stateid.seqid === 1 && compound.sequence?.attempt === "new")
+    compound.client.lockStateids.opened(stateid.open);
   if (creates) await writeChangeInfo(compound, current, result, isNew);
   else result.bool(false).u64(0).u64(0);
   result.u32(OPEN4_RESULT_LOCKTYPE_POSIX | OPEN4_RESULT_PRESERVE_UNLINKED);
@@ -144,7 +139,9 @@ async function openOnce(
       ? atPath(compound, current, (path) =>
           send({ open: { ...request, share, path }, expected: { fileId: current.fileId } }),
         )
-      : atEntry(compound, current, name, (at, expected) => send({ open: { ...request, ...at }, expected }));
+      : atEntry(compound, current, name, (at, expected) =>
+          send({ open: { ...request, ...at }, expected }),
+        ).catch(symlinkOr(current));
   try {
     const reply = (await compound.change(current, sendOpen)).open ?? {};
     const info = reply.info ?? {};
@@ -183,16 +180,18 @@ function writeOpenStateid(
   compound: Compound,
   result: XdrWriter,
   { handle, openSequence }: v1.IOpenReply,
-): void {
+): Stateid {
   const open = Buffer.from(handle?.persistent ?? []).readUIntBE(0, KEY_BYTES);
-  writeStateid(result, compound.writeStateid({ seqid: openSequence ?? 0, open, lockOwner: 0 }));
+  const stateid = compound.writeStateid({ seqid: openSequence ?? 0, open, lockOwner: 0 });
+  writeStateid(result, stateid);
+  return stateid;
 }
 
 async function openOf(compound: Compound, args: XdrReader) {
   const file = compound.shareFile("BAD_STATEID");
   const { seqid, open, lockOwner } = readOwnStateid(compound, args);
   if (lockOwner !== 0) throw new NfsError("BAD_STATEID");
-  return { file, named: { handle: await compound.handleOf(file, open), ifOpenSequence: seqid } };
+  return { file, open, named: { handle: await compound.handleOf(file, open), ifOpenSequence: seqid } };
 }
 
 export const openDowngrade: Operation = async (compound, args, result) => {
@@ -204,30 +203,9 @@ export const openDowngrade: Operation = async (compound, args, result) => {
 
 export const close: Operation = async (compound, args, result) => {
   args.u32();
-  const { file, named } = await openOf(compound, args);
+  const { file, open, named } = await openOf(compound, args);
   await compound.change(file, (send) => send({ close: { ...named, briefly: true } }));
+  compound.client.lockStateids.closed(open);
   file.handle = undefined;
   writeStateid(result, compound.writeStateid(INVALID_STATEID));
 };
-
-/** A stateid comes without a filehandle here, so each share is tried. */
-export const testStateid: Operation = async (compound, args, result) => {
-  const isOpen = async ({ open }: Stateid) => {
-    for (const each of compound.exports.all()) {
-      const file = { export: each, fileId: "" };
-      try {
-        await compound.call(file, { stat: { handle: await compound.handleOf(file, open) } });
-        return true;
-      } catch (thrown) {
-        if (!hasCode(thrown, ErrorCode.FILE_CLOSED)) throw thrown;
-      }
-    }
-    return false;
-  };
-  const stateids = args.array(TESTED_MAX, () => readStateid(args));
-  result.u32(stateids.length);
-  for (const stateid of stateids) result.u32((await isOpen(stateid)) ? NFS4_OK : Status.BAD_STATEID);
-};
-
-/** A lock stateid has no record. Linux frees one in the background, while its owner may have locked again. */
-export const freeStateid: Operation = (compound, args) => void readOwnStateid(compound, args);

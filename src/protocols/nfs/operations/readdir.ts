@@ -1,12 +1,13 @@
 import type { v1 } from "../../../wire/index.js";
 import { limits } from "../../../wire/limits.js";
-import { readable, readBitmap, writeAttributes } from "../attributes.js";
+import { changeOf, readable, readBitmap, writeAttributes } from "../attributes.js";
 import type { Compound, Operation } from "../compound.js";
 import { PSEUDO_ROOT, type ShareFile } from "../filehandles.js";
-import { atPath, entryOf } from "../files.js";
-import { COOKIE_END, FIRST_COOKIE, type Listed, Listing } from "../listings.js";
+import { atPath, entryOf, infoOf } from "../files.js";
+import { COOKIE_END, type Directory, FIRST_COOKIE, type Listed, Listing } from "../listings.js";
 import { NfsError } from "../wire/status.js";
 import { describe } from "./attributes.js";
+import { afterwards } from "./names.js";
 
 /** Cookies stay valid, so the verifier is zero. */
 const COOKIE_VERIFIER = 0;
@@ -17,24 +18,28 @@ const ENTRY_BYTES = 40;
 const ATTRIBUTE_BYTES = 10;
 /** Leaves room below the file node's limit for names with equal cookies. */
 const PAGE_MAX = limits.pageMax / 2;
+/** The names of one page are hashed in one turn of the event loop. */
+const NAMES_PAGE = 2_000;
+const NAMES_PER_STEP = 25;
+const ENTRIES_PER_STEP = 10;
 
 /** A directory that can be listed. */
 interface Source {
   readonly listing: Listing;
   /** By name; those that have gone are missing. */
   filesOf(page: readonly Listed[]): Promise<ReadonlyMap<string, ShareFile>>;
-  end(): void;
+  forget(): void;
 }
 
 export const readdir: Operation = async (compound, args, result) => {
   // Then the cookie verifier, and a hint at the size of the names.
   const [sent] = [args.u64(), args.u64(), args.u32()];
-  const bytesMax = Math.min(args.u32(), limits.pieceBytesMax);
-  const bits = readable(readBitmap(args));
+  const [wanted, bits] = [Math.min(args.u32(), limits.pieceBytesMax), readable(readBitmap(args))];
   if ((sent > 0 && sent < FIRST_COOKIE) || sent >= COOKIE_END) throw new NfsError("BAD_COOKIE");
   let cookie = Number(sent);
   const { file } = compound;
   const source = file === PSEUDO_ROOT ? exportsOf(compound) : await entriesOf(compound, file, cookie === 0);
+  const bytesMax = await compound.reserve(result, wanted);
   const endMax = result.position + bytesMax - TAIL_BYTES;
   const first = result.u64(COOKIE_VERIFIER).position;
   const count = Math.min(PAGE_MAX, Math.ceil(bytesMax / (ENTRY_BYTES + ATTRIBUTE_BYTES * bits.length)));
@@ -43,6 +48,7 @@ export const readdir: Operation = async (compound, args, result) => {
     const page = source.listing.after(cookie, count);
     if (page.length === 0) break;
     const files = await source.filesOf(page);
+    await compound.step(page.length / ENTRIES_PER_STEP);
     // A response never ends between two names with one cookie: the next would skip the second.
     let lastEnd = first;
     for (const { cookie: next, name } of page) {
@@ -59,7 +65,7 @@ export const readdir: Operation = async (compound, args, result) => {
     }
   }
   const isEnd = source.listing.after(cookie, 1).length === 0;
-  if (isEnd) source.end();
+  if (isEnd && sent === 0n) source.forget();
   result.bool(false).bool(isEnd);
 };
 
@@ -70,7 +76,7 @@ function exportsOf({ exports, server }: Compound): Source {
   const files = new Map(usable.map((each) => [each.share, { export: each, fileId: "" }]));
   const listing = new Listing();
   for (const name of files.keys()) listing.add(name);
-  return { listing, filesOf: async () => files, end() {} };
+  return { listing, filesOf: async () => files, forget() {} };
 }
 
 async function entriesOf(compound: Compound, directory: ShareFile, isStart: boolean): Promise<Source> {
@@ -79,28 +85,42 @@ async function entriesOf(compound: Compound, directory: ShareFile, isStart: bool
     export: { share, principal },
     fileId,
   } = directory;
-  const key = [compound.client.clientId, principal, share, fileId].join("/");
   const list = async (asked: v1.IListRequest) => {
     const at = (path: string) =>
       compound.call(directory, { list: { ...asked, share, path }, expected: { fileId } });
     return (await atPath(compound, directory, at)).list ?? {};
   };
+  const listed: Directory = {
+    account: `${principal}/${share}`,
+    fileId,
+    change: changeOf((await afterwards(infoOf(compound, directory))) ?? {}),
+    read: () => readNames(list, (steps) => compound.step(steps)),
+  };
   return {
-    listing: await listings.of(key, isStart, () => readNames(list)),
-    async filesOf(listed) {
-      const { entries } = await list({ names: listed.map(({ name }) => name) });
+    listing: await listings.of(listed, isStart),
+    async filesOf(page) {
+      const { entries } = await list({ names: page.map(({ name }) => name) });
       return new Map(
         (entries ?? []).map((info) => [info.name ?? "", entryOf(compound, directory, info.name ?? "", info)]),
       );
     },
-    end: () => listings.end(key),
+    forget: () => listings.forget(listed),
   };
 }
 
-export async function readNames(list: (asked: v1.IListRequest) => Promise<v1.IListReply>): Promise<Listing> {
+export async function readNames(
+  list: (asked: v1.IListRequest) => Promise<v1.IListReply>,
+  step: Compound["step"],
+): Promise<Listing> {
   const listing = new Listing();
   for (let page: v1.IListReply = { more: true, listing: 1 }; page.more; ) {
-    page = await list({ namesOnly: true, after: page.after ?? "", listing: page.listing ?? 0 });
+    page = await list({
+      namesOnly: true,
+      limit: NAMES_PAGE,
+      after: page.after ?? "",
+      listing: page.listing ?? 0,
+    });
+    await step((page.entries?.length ?? 0) / NAMES_PER_STEP);
     for (const { name } of page.entries ?? []) listing.add(name ?? "");
     if (listing.size > limits.nfsListedNamesMax) throw new NfsError("FBIG");
   }

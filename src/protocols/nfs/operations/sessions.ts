@@ -3,37 +3,59 @@ import { printable } from "../../../wire/format.js";
 import { limits } from "../../../wire/limits.js";
 import { shorten } from "../../../wire/text.js";
 import type { NfsClient } from "../client.js";
-import type { Compound, Operation } from "../compound.js";
+import { type Compound, type Operation, responseLength } from "../compound.js";
 import {
   clientGuidOf,
   clientIdOf,
+  FIRST_SESSION,
   readSessionId,
   SESSION_NUMBER_MAX,
   type SessionId,
   writeSessionId,
 } from "../ids.js";
+import { type ChannelLimits, readLimits, writeLimits } from "../session-table.js";
+import { AUTH_NONE, AUTH_SYS } from "../wire/rpc.js";
 import { NfsError } from "../wire/status.js";
-import type { XdrReader, XdrWriter } from "../wire/xdr.js";
+import { BadXdr, type XdrReader, type XdrWriter } from "../wire/xdr.js";
 
 const NFS4_OPAQUE_LIMIT = 1024;
 const NFS4_VERIFIER_SIZE = 8;
 const EXCHGID4_FLAG_USE_NON_PNFS = 0x00010000;
 const EXCHGID4_FLAG_UPD_CONFIRMED_REC_A = 0x40000000;
 const EXCHGID4_FLAG_CONFIRMED_R = 0x80000000;
+/** The flags that a client may send. */
+const EXCHGID4_FLAG_MASK_A = 0x40070103;
+/** Of NFS 4.2 (RFC 7862, 14.1). */
+const EXCHGID4_FLAG_SUPP_FENCE_OPS = 4;
 const SP4_NONE = 0;
 /** With it, Linux creates exclusively with GUARDED4, and no verifier has to be stored. */
 const CREATE_SESSION4_FLAG_PERSIST = 1;
-const CDFC4_BACK = 2;
+const CREATE_SESSION4_FLAG_MASK = 7;
+const RPCSEC_GSS = 6;
+const CDFC4_FORE = 1;
+const CDFC4_FORE_OR_BOTH = 3;
 const CDFS4_FORE = 1;
-const FIRST_SESSION = 1;
+/** Of a call and of a reply that have nothing but SEQUENCE. */
+const REQUEST_BYTES_MIN = 88;
+const RESPONSE_BYTES_MIN = 80;
+const SEQUENCE_RESULT_BYTES = 36;
+const SECURITY_PARAMETERS_MAX = 16;
+const AUTH_SYS_GROUPS_MAX = 16;
 const OWNER_SHOWN_MAX = 40;
 
 function find({ server, connection, exports }: Compound, clientId: bigint): Promise<NfsClient | null> {
   return server.clients.find(connection, clientId, () => exports.principals());
 }
 
-async function clientOf(compound: Compound, { clientId, number, slots }: SessionId): Promise<NfsClient> {
-  const isOurs = number >= FIRST_SESSION && number <= SESSION_NUMBER_MAX && slots <= limits.slotsPerSession;
+async function clientOf(
+  compound: Compound,
+  { clientId, number, lane, slots }: SessionId,
+): Promise<NfsClient> {
+  const isOurs =
+    number >= FIRST_SESSION &&
+    number <= SESSION_NUMBER_MAX &&
+    lane < limits.nfsSessionsPerClientMax &&
+    slots <= limits.slotsPerSession;
   const client = isOurs && slots > 0 ? await find(compound, clientId) : null;
   if (client === null) throw new NfsError("BADSESSION");
   return client;
@@ -50,97 +72,129 @@ export const exchangeId: Operation = async (compound, args, result) => {
   if (args.u32() !== SP4_NONE) throw new NfsError("INVAL");
   // The implementation's domain, name and date.
   args.array(1, () => [args.opaque(), args.opaque(), args.u64(), args.u32()]);
+  const known = EXCHGID4_FLAG_MASK_A | (compound.minorVersion > 1 ? EXCHGID4_FLAG_SUPP_FENCE_OPS : 0);
+  if (flags & ~known) throw new NfsError("INVAL");
   const guid = clientGuidOf(connection.address, owner);
   const clientId = clientIdOf(guid, verifier);
-  const isConfirmed = (await find(compound, clientId)) !== null;
-  if (!isConfirmed) {
-    if (flags & EXCHGID4_FLAG_UPD_CONFIRMED_REC_A) throw new NfsError("NOENT");
+  const client = await find(compound, clientId);
+  if (client === null) {
+    if (flags & EXCHGID4_FLAG_UPD_CONFIRMED_REC_A)
+      throw new NfsError(server.clients.servesHost(guid) ? "NOT_SAME" : "NOENT");
     const name = `${shorten(printable(owner.toString()), OWNER_SHOWN_MAX)} (${connection.address})`;
     server.clients.propose(connection, clientId, { guid, name });
   }
-  result.u64(clientId).u32(FIRST_SESSION);
-  result.u32(EXCHGID4_FLAG_USE_NON_PNFS + (isConfirmed ? EXCHGID4_FLAG_CONFIRMED_R : 0)).u32(SP4_NONE);
+  result.u64(clientId).u32(client?.nextSessionNumber ?? FIRST_SESSION);
+  result.u32(EXCHGID4_FLAG_USE_NON_PNFS + (client ? EXCHGID4_FLAG_CONFIRMED_R : 0)).u32(SP4_NONE);
   // The server's owner, its scope, and no implementation id.
   result.u64(0).string(server.clusterUid()).string(server.clusterUid()).u32(0);
 };
 
-/** channel_attrs4, in its order. */
-interface Channel {
-  readonly requestBytes: number;
-  readonly responseBytes: number;
-  readonly cachedBytes: number;
-  readonly operations: number;
-  readonly slots: number;
-}
-
-/** What the client asks for, within this server's limits. */
-function readChannel(args: XdrReader): Channel {
-  const atMost = (limit: number) => Math.min(args.u32(), limit);
-  // Header padding before the limits, and RDMA after them.
+/** channel_attrs4 has header padding before the limits, and RDMA after them. */
+function readChannel(args: XdrReader): ChannelLimits {
   args.u32();
-  const channel = {
-    requestBytes: atMost(limits.nfsRecordBytesMax),
-    responseBytes: atMost(limits.nfsRecordBytesMax),
-    cachedBytes: atMost(limits.nfsCachedReplyBytesMax),
-    operations: atMost(limits.nfsOperationsMax),
-    slots: atMost(limits.slotsPerSession),
-  };
+  const agreed = readLimits(args);
   args.array(1, () => args.u32());
-  return channel;
+  return agreed;
 }
 
-function writeChannel(result: XdrWriter, channel: Channel): void {
-  result.u32(0).u32(channel.requestBytes).u32(channel.responseBytes).u32(channel.cachedBytes);
-  result.u32(channel.operations).u32(channel.slots).u32(0);
+function writeChannel(result: XdrWriter, agreed: ChannelLimits): void {
+  writeLimits(result.u32(0), agreed).u32(0);
 }
 
-/** There is no back channel, so what follows the channels is not read, and no operation can follow. */
+/** callback_sec_parms4. There is no back channel to use it. */
+function skipSecurityParameters(args: XdrReader): unknown {
+  const flavor = args.u32();
+  if (flavor === AUTH_SYS)
+    return [
+      args.u32(),
+      args.opaque(),
+      args.u32(),
+      args.u32(),
+      args.array(AUTH_SYS_GROUPS_MAX, () => args.u32()),
+    ];
+  if (flavor === RPCSEC_GSS) return [args.u32(), args.opaque(), args.opaque()];
+  if (flavor === AUTH_NONE) return null;
+  throw new BadXdr(`${flavor} is no security flavor`);
+}
+
 export const createSession: Operation = async ({ server, connection, exports }, args, result) => {
-  const [clientId, number] = [args.u64(), args.u32(), args.u32()];
-  const [fore, back] = [readChannel(args), readChannel(args)];
-  if (fore.slots === 0 || fore.operations === 0) throw new NfsError("TOOSMALL");
+  const [clientId, number, flags] = [args.u64(), args.u32(), args.u32()];
+  // Then the program number for callbacks.
+  const [fore, back] = [readChannel(args), readChannel(args), args.u32()];
+  args.array(SECURITY_PARAMETERS_MAX, () => skipSecurityParameters(args));
+  if (flags & ~CREATE_SESSION4_FLAG_MASK) throw new NfsError("INVAL");
+  const hasRoom = fore.requestBytes >= REQUEST_BYTES_MIN && fore.responseBytes >= RESPONSE_BYTES_MIN;
+  if (!hasRoom || fore.slots === 0 || fore.operations === 0) throw new NfsError("TOOSMALL");
   if (number < FIRST_SESSION || number > SESSION_NUMBER_MAX) throw new NfsError("SEQ_MISORDERED");
   const client = await server.clients.confirm(connection, clientId, () => exports.principals());
   if (client === null) throw new NfsError("STALE_CLIENTID");
-  const id = client.createSession({ clientId, number, slots: fore.slots });
-  writeSessionId(result, id).u32(number).u32(CREATE_SESSION4_FLAG_PERSIST);
-  writeChannel(result, { ...fore, slots: id.slots });
+  const session = await client.createSession(number, fore);
+  // Every session is persistent, but macOS fails a mount for a flag that it has not asked for.
+  writeSessionId(result, session.id)
+    .u32(number)
+    .u32(flags & CREATE_SESSION4_FLAG_PERSIST);
+  writeChannel(result, session.limits);
   writeChannel(result, back);
 };
 
 export const sequence: Operation = async (compound, args, result) => {
-  const session = readSessionId(args);
-  // Then the highest slot in use, and whether to cache the response.
-  const [sequenceId, slotId] = [args.u32(), args.u32(), args.u32(), args.bool()];
-  const client = await clientOf(compound, session);
-  const slots = client.slotsOf(session);
-  const slot = slots[slotId];
+  const id = readSessionId(args);
+  // The third is the highest slot in use.
+  const [sequenceId, slotId, , cachesThis] = [args.u32(), args.u32(), args.u32(), args.bool()];
+  const client = await clientOf(compound, id);
+  const session = client.sessionOf(id);
+  const slot = session.slots[slotId];
   if (slot === undefined) throw new NfsError("BADSLOT");
+  // An error of SEQUENCE leaves the slot as it was (RFC 8881, 2.10.6.1.2), so these come first.
+  if (compound.count > session.limits.operations) throw new NfsError("TOO_MANY_OPS");
+  if (compound.request.bytes > session.limits.requestBytes) throw new NfsError("REQ_TOO_BIG");
+  checkResponse(session.limits, cachesThis, responseLength(result) + SEQUENCE_RESULT_BYTES);
   const attempt = await slot.enter(sequenceId);
   if (typeof attempt !== "string") return void (compound.cachedReply = attempt);
-  compound.sequence = { client, session, slot, slotId, sequenceId, attempt };
-  const highest = slots.length - 1;
-  writeSessionId(result, session).u32(sequenceId).u32(slotId).u32(highest).u32(highest).u32(0);
+  compound.sequence = {
+    client,
+    session,
+    slot,
+    slotId,
+    sequenceId,
+    attempt,
+    cachesThis,
+    renew: client.lease.hold(),
+  };
+  const highest = session.slots.length - 1;
+  writeSessionId(result, id).u32(sequenceId).u32(slotId).u32(highest).u32(highest).u32(0);
 };
 
+/** Throws unless a session allows a response of this length (RFC 8881, 2.10.6.4). */
+export function checkResponse(agreed: ChannelLimits, cachesThis: boolean, bytes: number): void {
+  if (bytes > agreed.responseBytes) throw new NfsError("REP_TOO_BIG");
+  if (cachesThis && bytes > agreed.cachedBytes) throw new NfsError("REP_TOO_BIG_TO_CACHE");
+}
+
 export const bindConnToSession: Operation = async (compound, args, result) => {
-  const [session, direction] = [readSessionId(args), args.u32(), args.bool()];
-  (await clientOf(compound, session)).slotsOf(session);
-  if (direction === CDFC4_BACK) throw new NfsError("INVAL");
-  writeSessionId(result, session).u32(CDFS4_FORE).bool(false);
+  const [id, direction] = [readSessionId(args), args.u32(), args.bool()];
+  (await clientOf(compound, id)).sessionOf(id);
+  if (direction !== CDFC4_FORE && direction !== CDFC4_FORE_OR_BOTH) throw new NfsError("INVAL");
+  writeSessionId(result, id).u32(CDFS4_FORE).bool(false);
 };
 
 export const destroySession: Operation = async (compound, args) => {
-  const session = readSessionId(args);
-  (await clientOf(compound, session)).destroySession(session);
+  const id = readSessionId(args);
+  await (await clientOf(compound, id)).destroySession(id);
 };
 
 export const destroyClientid: Operation = async (compound, args) => {
-  const client = await find(compound, args.u64());
-  if (client === null) throw new NfsError("STALE_CLIENTID");
-  if (client.hasSession) throw new NfsError("CLIENTID_BUSY");
-  await client.close();
+  const clientId = args.u64();
+  const wasProposed = compound.server.clients.withdraw(compound.connection, clientId);
+  const client = await find(compound, clientId);
+  if (client === null && !wasProposed) throw new NfsError("STALE_CLIENTID");
+  if (client?.hasSession) throw new NfsError("CLIENTID_BUSY");
+  await client?.close();
 };
 
-/** There is no grace period to end. */
-export const reclaimComplete: Operation = (_, args) => void args.bool();
+/** There is no grace period to end, and none for one file system, since none is migrated. */
+export const reclaimComplete: Operation = (compound, args) => {
+  if (args.bool()) return void compound.file;
+  if (compound.client.hasReclaimed) throw new NfsError("COMPLETE_ALREADY");
+  compound.client.hasReclaimed = true;
+};

@@ -1,4 +1,6 @@
 export const NFS4_PROGRAM = 100003;
+/** Of NFS 3 (RFC 1813, appendix I). */
+export const MOUNT_PROGRAM = 100005;
 export const NFS_V4 = 4;
 export const NFSPROC4_NULL = 0;
 export const NFSPROC4_COMPOUND = 1;
