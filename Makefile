@@ -5,7 +5,7 @@ BASE_PORT ?= 7401
 NODE ?= node
 STORAGE ?= local
 
-.PHONY: help up demo lab deb test test-slow test-soak build install lint format unit oracle sim mutants chaos figures bench bench-files bench-clients bench-webdav bench-failover bench-peers bench-scale bench-stores explore record picture clean
+.PHONY: help up demo lab deb test test-slow test-soak build install lint format unit oracle sim mutants chaos figures bench bench-files bench-clients bench-webdav bench-failover bench-peers bench-scale bench-nfs-scale bench-stores explore record picture clean
 
 .DEFAULT_GOAL := help
 
@@ -93,6 +93,9 @@ bench-peers: build ## measure against Samba with CTDB and NFS-Ganesha, as root; 
 
 bench-scale: build ## measure a million handles; ONLY=state|live|snapshot|restart JSON=file
 	@JSON="$(JSON)" $(NODE) --expose-gc --max-old-space-size=8000 dist/bench/scale/main.js
+
+bench-nfs-scale: build ## measure a large directory, many opens and many locks over NFS, beside a tenth of each
+	@$(NODE) dist/bench/nfs-scale.js
 
 bench-stores: build ## measure the journal against RocksDB; ROUNDS=n DIR=directory
 	@ROUNDS="$(ROUNDS)" DIR="$(DIR)" $(NODE) dist/bench/stores.js

@@ -1,5 +1,9 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { setTimeout as sleep } from "node:timers/promises";
+import { limits } from "../../../src/wire/limits.js";
 import { fenced } from "../../lab/fences.js";
+import type { Guest } from "../../lab/guest/guest.js";
 import { useLab } from "../../lab/mocha.js";
 import { repeats } from "../../soak.js";
 import { mountedGuest, NFS_PACKAGES, NfsClients } from "./client.js";
@@ -7,14 +11,32 @@ import { mountedGuest, NFS_PACKAGES, NfsClients } from "./client.js";
 const DEATHS = repeats(1, 10);
 const PAUSE_MS = 8_000;
 const TIMED_MAX = 5;
+/** How long a silent client keeps its locks, and a stall that outlasts that. */
+const STATE_MS = repeats(20_000, limits.nfsStateMs);
+const STALL_MS = repeats(24_000, 100_000);
 
-describe("NFS mounts of Linux 6.1 on CephFS, when a host dies", function () {
+/** Its scattered pages are a WRITE each, which leaves the client no slot to renew its lease with. */
+const BUSY_WRITER = `
+import fcntl, os
+fd = os.open("busy", os.O_RDWR | os.O_CREAT)
+os.ftruncate(fd, 400 * 4096)
+fcntl.lockf(fd, fcntl.LOCK_EX)
+print(flush=True); input()
+for page in range(200): os.pwrite(fd, b"y" * 4096, 2 * page * 4096)
+os.fsync(fd)
+os.pwrite(fd, b"z", 4096); os.fsync(fd)
+`;
+
+describe("NFS mounts of Linux 6.1 on CephFS, when a host dies or the storage stalls", function () {
   this.timeout(1_800_000);
-  const lab = useLab({ ...fenced("ceph"), virtualIp: true, servesNfs: true }, NFS_PACKAGES);
+  const config = () => ({ fence: { ceph: {} }, options: { nfsStateMs: STATE_MS } });
+  const lab = useLab({ ...fenced("ceph"), config, virtualIp: true, servesNfs: true }, NFS_PACKAGES);
+  let guest: Guest;
   let clients: NfsClients;
 
   before(async () => {
-    clients = await NfsClients.start(lab(), await mountedGuest(lab()));
+    guest = await mountedGuest(lab());
+    clients = await NfsClients.start(lab(), guest);
   });
   after(() => clients?.end());
 
@@ -42,4 +64,22 @@ describe("NFS mounts of Linux 6.1 on CephFS, when a host dies", function () {
     clients.workThrough(async (outage) => {
       for (let death = 0; death < repeats(1, 3); death++) await hostDies(outage);
     }));
+
+  it(`a writer with all slots busy keeps its locks through a stall of ${STALL_MS / 1000} s`, async () => {
+    const { stdio, result } = guest.spawn(["python3", "-c", BUSY_WRITER], {
+      cwd: "/v4.1",
+      timeoutMs: Infinity,
+    });
+    await once(stdio, "data");
+    const stall = async () => {
+      lab().hangStorage();
+      stdio.write("\n");
+      await sleep(STALL_MS);
+      lab().resumeStorage();
+    };
+    await clients.pauseOf(stall, () => {});
+    const { code, stderr } = await result;
+    assert.deepEqual([code, stderr], [0, ""]);
+    await clients.assertNothingLost();
+  });
 });
