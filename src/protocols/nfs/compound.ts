@@ -69,11 +69,8 @@ const IN_FLIGHT_POLL_MS = 20;
 /** What the result of a READ has before its data. */
 const RESULT_HEAD_BYTES = 8;
 const RECORD_MARK_BYTES = 4;
-
-/** As a session's limits count it. */
-export function responseLength(reply: XdrWriter): number {
-  return reply.length - RECORD_MARK_BYTES;
-}
+/** Opcode, status, and the empty bitmap of a SETATTR. */
+const ERROR_RESULT_BYTES = 12;
 
 function namesHandle(body: v1.IFileRequest): boolean {
   return Object.values(body).some((part: { handle?: unknown } | null) => part?.handle);
@@ -146,15 +143,20 @@ export class Compound {
     return this.server.turns.take(this.connection.address, steps);
   }
 
+  /** Of the response as a session's limits count it, with room for the next operation to fail. */
+  lengthOf(reply: XdrWriter): number {
+    return reply.length - RECORD_MARK_BYTES + (this.isLast ? 0 : ERROR_RESULT_BYTES);
+  }
+
   /** Waits until the connection has room for a large result. Resolves with as many of the `wanted` bytes as the session allows. */
   async reserve(result: XdrWriter, wanted: number): Promise<number> {
     const { responseBytes } = this.inSession.session.limits;
-    const left = responseBytes - responseLength(result) - RESULT_HEAD_BYTES;
+    const left = responseBytes - this.lengthOf(result) - RESULT_HEAD_BYTES;
     const bytes = Math.min(wanted, left - (left % 4));
     if (wanted > 0 && bytes <= 0) throw new NfsError("REP_TOO_BIG");
     // Only once, and for all that may follow: compounds that hold room and wait for more would deadlock.
     if (this.request.reservedBytes === 0 && bytes > 0) {
-      const reserved = this.place === this.count - 1 ? bytes : responseBytes;
+      const reserved = this.isLast ? bytes : responseBytes;
       await this.connection.responses.reserve(reserved);
       this.request.reservedBytes = reserved;
     }
@@ -208,6 +210,10 @@ export class Compound {
       if (clock.monotonicMs() > untilMs) throw new Unanswered("the first attempt is still in flight");
       await sleep(scheduler, IN_FLIGHT_POLL_MS);
     }
+  }
+
+  private get isLast(): boolean {
+    return this.place === this.count - 1;
   }
 
   private get inSession(): Sequence {

@@ -1,7 +1,7 @@
 /** The COMPOUND procedure (RFC 8881, 16.2). */
 import { NFS_OPERATIONS, whoMay } from "../../access/table.js";
 import { limits } from "../../wire/limits.js";
-import { type Compound, responseLength } from "./compound.js";
+import type { Compound } from "./compound.js";
 import { PSEUDO_ROOT } from "./filehandles.js";
 import { Unanswered } from "./model.js";
 import { OPERATIONS, STATUSES } from "./operations/index.js";
@@ -74,7 +74,7 @@ async function runAll(compound: Compound, args: XdrReader, reply: XdrWriter): Pr
       await OPERATIONS[name](compound, args, reply.u32(NFS4_OK));
       const { sequence } = compound;
       if (sequence !== null)
-        checkResponse(sequence.session.limits, sequence.cachesThis, responseLength(reply));
+        checkResponse(sequence.session.limits, sequence.cachesThis, compound.lengthOf(reply));
       meter.count("nfs_operations", 1, { operation: name, status: "OK" });
     } catch (thrown) {
       const { status, body } = errorOf(compound, name, thrown);

@@ -41,16 +41,17 @@ const ask = ({ other }: Scene, request: Parameters<TestClient["must"]>[0]) =>
 const named = (path: string) => ({ share: "demo", path });
 
 /** Each with what it changes. */
-const AT_ANOTHER_NODE: Readonly<Record<string, ["file" | "directory", (scene: Scene) => Promise<unknown>]>> = {
-  write: ["file", async ({ other }) => other.write(await other.openFile("d/f"), 0, "new")],
-  truncation: ["file", async (s) => ask(s, { setInfo: { handle: await handleOf(s), endOfFile: 1 } })],
-  attributes: ["file", async (s) => ask(s, { setInfo: { handle: await handleOf(s), attributes: 2 } })],
-  link: ["file", async (s) => ask(s, { link: { handle: await handleOf(s), targetPath: "g" } })],
-  create: ["directory", ({ other }) => other.openFile("d/g")],
-  mkdir: ["directory", (s) => ask(s, { makeDirectory: named("d/g") })],
-  rename: ["directory", (s) => ask(s, { rename: { ...named("d/f"), targetPath: "d/g" } })],
-  remove: ["directory", (s) => ask(s, { remove: named("d/f") })],
-};
+const AT_ANOTHER_NODE: Readonly<Record<string, ["file" | "directory", (scene: Scene) => Promise<unknown>]>> =
+  {
+    write: ["file", async ({ other }) => other.write(await other.openFile("d/f"), 0, "new")],
+    truncation: ["file", async (s) => ask(s, { setInfo: { handle: await handleOf(s), endOfFile: 1 } })],
+    attributes: ["file", async (s) => ask(s, { setInfo: { handle: await handleOf(s), attributes: 2 } })],
+    link: ["file", async (s) => ask(s, { link: { handle: await handleOf(s), targetPath: "g" } })],
+    create: ["directory", ({ other }) => other.openFile("d/g")],
+    mkdir: ["directory", (s) => ask(s, { makeDirectory: named("d/g") })],
+    rename: ["directory", (s) => ask(s, { rename: { ...named("d/f"), targetPath: "d/g" } })],
+    remove: ["directory", (s) => ask(s, { remove: named("d/f") })],
+  };
 
 describe("NFS: the change attribute", () => {
   let world: NfsWorld;

@@ -3,7 +3,7 @@ import { printable } from "../../../wire/format.js";
 import { limits } from "../../../wire/limits.js";
 import { shorten } from "../../../wire/text.js";
 import type { NfsClient } from "../client.js";
-import { type Compound, type Operation, responseLength } from "../compound.js";
+import type { Compound, Operation } from "../compound.js";
 import {
   clientGuidOf,
   clientIdOf,
@@ -148,7 +148,7 @@ export const sequence: Operation = async (compound, args, result) => {
   // An error of SEQUENCE leaves the slot as it was (RFC 8881, 2.10.6.1.2), so these come first.
   if (compound.count > session.limits.operations) throw new NfsError("TOO_MANY_OPS");
   if (compound.request.bytes > session.limits.requestBytes) throw new NfsError("REQ_TOO_BIG");
-  checkResponse(session.limits, cachesThis, responseLength(result) + SEQUENCE_RESULT_BYTES);
+  checkResponse(session.limits, cachesThis, compound.lengthOf(result) + SEQUENCE_RESULT_BYTES);
   const attempt = await slot.enter(sequenceId);
   if (typeof attempt !== "string") return void (compound.cachedReply = attempt);
   compound.sequence = {
