@@ -94,6 +94,8 @@ const FEATURES = {
   /** Sessions with advisory locks, and with names that go while their files are open. */
   posix: 10,
 
+  /** No name is added to a directory that is delete pending. */
+  deletePendingParents: 11,
   /** The outcome of a file system operation that failed keeps its errno. */
   errnoOutcomes: 11,
   /** An NFS export in a share definition may have `readOnly`. */

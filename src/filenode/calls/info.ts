@@ -181,8 +181,8 @@ async function setDisposition(
   }
   // It may have to wait for lease breaks: until then delete pending is not set.
   await executeToEnd(core, call, { setDisposition: command });
-  if (!pending || !call.wasApart || (await isEmpty())) return { done: {} };
-  // A file was made in it during the wait. The delete would fail at the close, of which no client hears.
+  if (!pending || (await isEmpty())) return { done: {} };
+  // A file was made in it since it was listed. The delete would fail at the close, of which no client hears.
   await core.execute({ setDisposition: { ...target, delete: false } }, call.deadlineMs);
   throw new HoldfastError(ErrorCode.DIRECTORY_NOT_EMPTY, `${handle.share}:${handle.path} is not empty`);
 }

@@ -5,6 +5,7 @@ import { limits } from "../../wire/limits.js";
 import { type Id, own } from "../ids.js";
 import { markDeleted } from "../steps/changes.js";
 import { breakLeases } from "../steps/breaks.js";
+import { isGainingName } from "../steps/early.js";
 import { unknownHandle } from "../steps/fence.js";
 import { waitingText } from "../steps/holders.js";
 import { blobIdentity, dispositionIdentity } from "../steps/identity.js";
@@ -57,7 +58,7 @@ export function attemptDisposition(tx: Tx, attempt: DispositionAttempt): v1.ICom
     return done(handle);
   }
   if (command.observed?.readOnly) return fail(ErrorCode.CANNOT_DELETE, `${where} is read-only`);
-  if (handle.directory && !command.directoryEmpty)
+  if (handle.directory && (!command.directoryEmpty || isGainingName(tx, handle.share, handle.path)))
     return fail(ErrorCode.DIRECTORY_NOT_EMPTY, `${where} is not empty`);
   const waiting = breakLeases(tx, handle.share, handle.fileId, "delete", handle);
   if (waiting.length > 0) return parkDisposition(tx, attempt, waitingText(waiting));

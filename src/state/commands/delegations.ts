@@ -20,6 +20,7 @@ import { presentFileId } from "../steps/file-ids.js";
 import { mayBeFurther } from "../legacy/further-handle.js";
 import { changedSince, linkedSince, noteNameChangeBy } from "../steps/names.js";
 import { completeOpen, draftHandle, newHandle, openAlone } from "../steps/new-handle.js";
+import { isDeletePending } from "../steps/new-names.js";
 import { outcomeOf, plainRules } from "../steps/open-rules.js";
 import { releaseSole } from "../steps/sole.js";
 import { openStreams } from "../steps/streams.js";
@@ -241,5 +242,8 @@ function mayCreate(
   { share, path, wantDirectory, descriptor, disposition }: Decoded<v1.IOpenHandle>,
 ): boolean {
   if (disposition === v1.Disposition.CREATE && tx.store.share(share)?.continuouslyAvailable) return false;
-  return !wantDirectory && descriptor.length === 0 && !mayBeDeleted(tx, share, parentOf(path));
+  const directory = parentOf(path);
+  // A handle without delete access may have been left the delete of another.
+  if (mayBeDeleted(tx, share, directory) || isDeletePending(tx, share, directory)) return false;
+  return !wantDirectory && descriptor.length === 0;
 }

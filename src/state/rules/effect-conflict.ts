@@ -45,3 +45,19 @@ export function effectsConflict(a: v1.EffectKind, b: v1.EffectKind): boolean {
     (first.name && (second.name || second.data)) || (second.name && first.data) || (first.data && second.data)
   );
 }
+
+/** The name that an effect gives to a file; empty: none. */
+export function newNameOf({ kind, path, targetPath, fileId }: v1.IEffectRecord): string {
+  switch (kind) {
+    case v1.EffectKind.EFFECT_RENAME:
+    case v1.EffectKind.EFFECT_LINK:
+      return targetPath === path ? "" : (targetPath ?? "");
+    case v1.EffectKind.EFFECT_CREATE:
+    case v1.EffectKind.EFFECT_MKDIR:
+    case v1.EffectKind.EFFECT_SYMLINK:
+    case v1.EffectKind.EFFECT_PUT:
+      return fileId ? "" : (path ?? "");
+    default:
+      return "";
+  }
+}

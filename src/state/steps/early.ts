@@ -2,6 +2,7 @@ import { v1 } from "../../wire/index.js";
 import { fileOfStream, parentOf } from "../../wire/paths.js";
 import { type Id, idOf } from "../ids.js";
 import { Access } from "../rules/access.js";
+import { newNameOf } from "../rules/effect-conflict.js";
 import type { EffectRow } from "../tables/records.js";
 import type { Tx } from "../tx.js";
 
@@ -72,4 +73,10 @@ export function earlyEffectIn(tx: Tx, share: string, directory: string): EffectR
   if (tx.store.effects.byId.size === 0) return null;
   const early = tx.store.effects.below(share, directory).filter(({ r }) => r.early);
   return early.sort((a, b) => a.r.id - b.r.id)[0] ?? null;
+}
+
+/** An effect in flight adds a name to the directory, which a listing may not have shown yet. */
+export function isGainingName(tx: Tx, share: string, directory: string): boolean {
+  if (!tx.has("deletePendingParents")) return false;
+  return tx.store.effects.below(share, directory).some(({ r }) => parentOf(newNameOf(r)) === directory);
 }

@@ -7,6 +7,7 @@ import { limits } from "../../wire/limits.js";
 import { parentOf } from "../../wire/paths.js";
 import { bytesOf, type Id, idOf, utf8Length } from "../ids.js";
 import { Access } from "../rules/access.js";
+import { newNameOf } from "../rules/effect-conflict.js";
 import type { BreakOperation } from "../rules/lease-break.js";
 import { LeaseBit } from "../../wire/lease-state.js";
 import { barrierFrom } from "../rules/write-barrier.js";
@@ -33,6 +34,7 @@ import {
 } from "./holders.js";
 import { deferDelete, isPendingElsewhere, openStreams } from "./streams.js";
 import { appendMark, changedSince, flushedSince, writeMark } from "./names.js";
+import { mayAddName } from "./new-names.js";
 import { byHandleId } from "./order.js";
 import { park } from "./parking.js";
 import { followsDirectory, keepOpen, mayResize } from "./posix-names.js";
@@ -97,6 +99,7 @@ export function attemptEffect(tx: Tx, attempt: EffectAttempt): v1.ICommandResult
   const step =
     variantsOfEffect(tx, attempt.command, effect) ??
     recallForEffect(tx, effect) ??
+    mayAddName(tx, effect.share ?? "", newNameOf(effect)) ??
     RULES[effect.kind ?? 0](tx, attempt) ??
     removalFirst(tx, effect);
   if (step === "done")

@@ -29,6 +29,7 @@ import {
 } from "./holders.js";
 import { disturbsLeases, leaseKeyProblem } from "./lease-grants.js";
 import { changedSince, flushedSince } from "./names.js";
+import { mayAddName } from "./new-names.js";
 import { handleOfOwner, unitedMode } from "./posix-opens.js";
 import { recallForOpen, recallLeaseKey } from "./sole.js";
 import { isPendingElsewhere } from "./streams.js";
@@ -139,6 +140,8 @@ function decide(tx: Tx, attempt: OpenAttempt, reserved: HandleRow | null, outcom
     return { refuse: fail(ErrorCode.DELETE_PENDING, `${share}:${path} is marked for deletion`) };
   const plain = plainRules(tx, session, command, outcome);
   if (plain !== null) return { refuse: plain };
+  const parent = command.observed?.exists ? null : mayAddName(tx, share, path);
+  if (parent !== null) return parent;
   const shares = shareModes(tx, holders, aspirant) ?? streamShareModes(tx, share, path, aspirant);
   if (shares !== null) return shares;
   if (!disturbsLeases(tx, aspirant.access)) return null;

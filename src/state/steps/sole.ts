@@ -8,7 +8,7 @@ import { Access } from "../rules/access.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import { fail, type Tx } from "../tx.js";
 import type { Actor } from "./breaks.js";
-import { isAwaited } from "./early.js";
+import { isAwaited, isGainingName } from "./early.js";
 import type { Step } from "./holders.js";
 import { byHandleId } from "./order.js";
 import { openStreams } from "./streams.js";
@@ -29,7 +29,9 @@ export function mayBeSole(tx: Tx, handle: HandleRow, command: Decoded<v1.IOpenHa
     handles.paths.at(share, path).length === 1 &&
     fileOfStream(path) === null &&
     openStreams(tx, share, path).length === 0 &&
-    !isAwaited(tx, share, path)
+    !isAwaited(tx, share, path) &&
+    // The state could reject a delete pending that the owner has acknowledged.
+    !(command.observed?.directory && mayDelete(handle) && isGainingName(tx, share, path))
   );
 }
 
@@ -54,7 +56,6 @@ export function recallForEffect(tx: Tx, effect: v1.IEffectRecord): Step {
   const { path, targetPath } = effect;
   const met = soleCandidates(tx, share, path ?? "", effect.fileId ?? "");
   const below = effect.directory && MOVES.has(effect.kind ?? 0) ? paths.below(share, path ?? "") : [];
-  const mayDelete = ({ grantedAccess }: HandleRow) => (grantedAccess & Access.delete) !== 0;
   const atTarget = targetPath
     ? [
         ...soleCandidates(tx, share, targetPath, ""),
@@ -62,6 +63,15 @@ export function recallForEffect(tx: Tx, effect: v1.IEffectRecord): Step {
       ]
     : [];
   return recall(tx, [...met, ...below, ...atTarget], idOf(effect.handleId));
+}
+
+/** Recalls the handles of a directory whose owner may have acknowledged a delete pending that is not committed yet. */
+export function recallDeleters(tx: Tx, share: string, directory: string): Step {
+  return recall(tx, tx.store.handles.paths.at(share, directory).filter(mayDelete), "");
+}
+
+function mayDelete({ grantedAccess }: HandleRow): boolean {
+  return (grantedAccess & Access.delete) !== 0;
 }
 
 export const MOVES: ReadonlySet<v1.EffectKind> = new Set([
