@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import type { KvStore } from "../../src/runtime/api.js";
+import { JournalDisk } from "../../src/testing/sim/journal-disk.js";
 import type * as Disks from "../../src/testing/sim/sim-disk.js";
 import { SimDisk } from "../../src/testing/sim/sim-disk.js";
 import { Simulation } from "../../src/testing/sim/simulation.js";
@@ -210,5 +211,32 @@ describe("a simulated disk that becomes full at once", () => {
       for (let i = 0; i < 10; i++) if ((await store.get(Buffer.from(`k${i}`))) === null) noticed++;
     }
     assert.ok(noticed > 5, `${noticed} batches missing`);
+  });
+});
+
+describe("JournalDisk", () => {
+  it("holds what one process wrote without an acknowledged sync, once the next has found it", async () => {
+    const sim = new Simulation(1);
+    const disk = new JournalDisk(sim, sim.seeds.stream("disk"));
+    const stop = drive(sim);
+    const put = (store: KvStore, name: number, sync: boolean) =>
+      new Promise((done) =>
+        store.write([{ type: "put", key: Buffer.of(name), value: Buffer.of(1) }], { sync }, done),
+      );
+    const keysIn = async (store: KvStore) =>
+      (await store.iterate(Buffer.of(0), Buffer.of(9)).next(9, 1_000)).map(([[name]]) => name);
+    try {
+      const first = disk.store();
+      await put(first, 1, false);
+      assert.deepEqual(await keysIn(first), [1]);
+      assert.equal(disk.holds("01"), false);
+      await first.close();
+      assert.deepEqual(await keysIn(disk.store()), [1]);
+      assert.equal(disk.holds("01"), true);
+      disk.crash(true);
+      assert.deepEqual(await keysIn(disk.store()), [1]);
+    } finally {
+      stop();
+    }
   });
 });

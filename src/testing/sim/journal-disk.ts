@@ -18,8 +18,10 @@ export class JournalDisk extends SimDisk {
   private life = 0;
   private syncFailed = false;
   private flipped: { readonly table: string; readonly at: number } | null = null;
-  /** The keys that acknowledged syncs have left. */
+  /** The keys that are known to be durable. */
   private readonly keys = new Set<string>();
+  /** The keys of writes that no acknowledged sync has covered, with the process that wrote them last. */
+  private readonly doubtful = new Map<string, number>();
 
   override store(opener: Partial<SimOpener> = {}): KvStore {
     const { makeRoom, scheduler = this.scheduler() } = opener;
@@ -48,21 +50,48 @@ export class JournalDisk extends SimDisk {
   }
 
   private watched(store: KvStore): KvStore {
-    let unsynced: WriteOp[] = [];
+    const { life } = this;
+    let unsynced: (readonly [WriteOp["type"], string])[] = [];
     return {
-      get: (key) => store.get(key),
-      iterate: (from, to) => store.iterate(from, to),
+      get: (key) => this.noting(store.get(key), (value) => (value === null ? [] : [key])),
+      iterate: (from, to) => {
+        const entries = store.iterate(from, to);
+        return {
+          next: (...most) => this.noting(entries.next(...most), (found) => found.map(([key]) => key)),
+          close: () => entries.close(),
+        };
+      },
       close: () => store.close(),
-      write: (ops, options, done) =>
+      write: (ops, options, done) => {
+        const written = ops.map(({ type, key }) => [type, hex(key)] as const);
+        for (const [, key] of written) this.doubtful.set(key, life);
         store.write(ops, options, (error) => {
-          if (error === null) for (const op of ops) unsynced.push(op);
+          if (error === null) for (const op of written) unsynced.push(op);
           if (error === null && options.sync) {
-            for (const { type, key } of unsynced) this.keys[type === "put" ? "add" : "delete"](hex(key));
+            for (const [type, key] of unsynced) {
+              this.keys[type === "put" ? "add" : "delete"](key);
+              this.doubtful.delete(key);
+            }
             unsynced = [];
           }
           done(error);
-        }),
+        });
+      },
     };
+  }
+
+  /**
+   * What a process reads of an earlier one's unsynced writes is durable: opening the journal syncs all that it finds. A read
+   * of the simulator's own could meet a flipped bit, which the process would then be expected to have noticed.
+   */
+  private noting<T>(reading: Promise<T>, keysOf: (found: T) => readonly Uint8Array[]): Promise<T> {
+    const { life } = this;
+    const note = (found: T): void => {
+      for (const key of keysOf(found).map((each) => hex(each)))
+        if (life === this.life && (this.doubtful.get(key) ?? life) < life) this.keys.add(key);
+    };
+    reading.then(note, () => {});
+    return reading;
   }
 
   /** After a failed sync the host may well stay up: the next process then reads pages that the disk does not have. */
@@ -131,6 +160,7 @@ export class JournalDisk extends SimDisk {
     this.directory = new SimDirectory();
     this.flipped = null;
     this.keys.clear();
+    this.doubtful.clear();
   }
 
   /** For reading, unnoticed. */
