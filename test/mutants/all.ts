@@ -7,6 +7,7 @@ import { LATE_MEMBER_BUGS } from "./bugs/late-member.js";
 import { POSIX_BUGS } from "./bugs/posix.js";
 import { RAFT_BUGS } from "./bugs/raft.js";
 import { RECLAIM_BUGS } from "./bugs/reclaims.js";
+import { REGRESSION_BUGS } from "./bugs/regressions.js";
 import { REPLICA_BUGS } from "./bugs/replica.js";
 import { SMB_BUGS } from "./bugs/smb.js";
 import { LEGACY_STATE_BUGS, STATE_BUGS } from "./bugs/state.js";
@@ -46,6 +47,7 @@ export type BugName =
   | keyof typeof POSIX_BUGS
   | keyof typeof RAFT_BUGS
   | keyof typeof RECLAIM_BUGS
+  | keyof typeof REGRESSION_BUGS
   | keyof typeof REPLICA_BUGS
   | keyof typeof ROCKSDB_BUGS
   | keyof typeof SMB_BUGS
@@ -79,6 +81,8 @@ export const BUGS: readonly KnownBug[] = [
   ...known(RECLAIM_BUGS),
   // posix-model.test.ts finds these.
   ...known(POSIX_BUGS),
+  // regressions.test.ts finds these.
+  ...known(REGRESSION_BUGS),
   ...known(SMB_BUGS, "cluster"),
 ];
 

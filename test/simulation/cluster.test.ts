@@ -3,19 +3,6 @@ import { seedOr, SOAK } from "../soak.js";
 import { Campaign, printFailure } from "./campaign.js";
 import { clusterWorld, posixWorld, sceneWorld } from "./worlds.js";
 
-/** Seeds that once failed, and what they found: each stays here for good. */
-const REGRESSIONS: readonly (readonly [seed: number, found: string])[] = [
-  [9, "the coordinator refused the answer that a lock waits for"],
-  [29, "an inherited session was never resolved again after one error"],
-  [39, "a stored FILE_CLOSED made a repeated close leak its handle"],
-  [42, "the same, after a planned change of leader"],
-  [22, "an append that was taken back was taken back again, over an acknowledged one"],
-  [436, "an append that died before it wrote was taken back over one that was acknowledged"],
-  [493, "a removal was carried out and answered with: nothing stands there"],
-  [163, "a session could not be resumed on a full disk: it is a batch, and batches were refused"],
-  [171, "an append whose outcome could not be recorded was written a second time"],
-];
-
 const FIXED_SEEDS = 6;
 const FURTHER_SEEDS = 30;
 const SCENE_SEEDS = 8;
@@ -26,14 +13,6 @@ describe("simulation of the whole product", function () {
   // Only against one that never ends: what runs beside it may take all but its leavings of the processor.
   this.timeout(SOAK ? 3_600_000 : 900_000);
   const all = new Campaign(clusterWorld);
-
-  for (const [seed, found] of REGRESSIONS) {
-    it(`seed ${seed}: ${found}`, async () => {
-      const report = await all.run(seed, false);
-      printFailure(report);
-      assert.equal(report.failure, null);
-    });
-  }
 
   it("a fixed set of seeds passes, the same way twice", async () => {
     const before = all.failures.length;
@@ -70,7 +49,7 @@ describe("simulation of the whole product", function () {
     assert.deepEqual(posix.missingSituations(), []);
   });
 
-  // What new seeds find becomes a seed above. A change is judged by seeds that are known.
+  // What new seeds find is staged in regressions.ts: a change of the product moves what a seed does.
   if (!SOAK && !process.env.SEED) return;
   const first = seedOr(0);
   const last = first + (process.env.SEED ? 0 : FURTHER_SEEDS - 1);
