@@ -1,5 +1,3 @@
-import { statfs } from "node:fs/promises";
-import { LOCAL_TYPES } from "../../vfs/local-storage.js";
 import { PosixVfs } from "../../vfs/posix-vfs.js";
 import { readIdentities, type ShareIdentity } from "../../vfs/shares/identity.js";
 
@@ -11,9 +9,4 @@ export async function ownersOf(path: string): Promise<ShareIdentity[]> {
   } finally {
     await vfs.close();
   }
-}
-
-/** True for a file system that no other host can mount. */
-export async function isLocalStorage(path: string): Promise<boolean> {
-  return LOCAL_TYPES.has((await statfs(path)).type >>> 0);
 }
