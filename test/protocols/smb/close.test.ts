@@ -31,11 +31,12 @@ describe("SMB: delete on close of a directory that is not empty", () => {
     assert.equal((await anna.create("full\\kept", { disposition: 1 })).status, 0);
   });
 
-  it("fails if SET_INFO accepted the delete before the entry was made", async () => {
-    const anna = await client(await new SmbWorld().server());
+  it("fails if SET_INFO accepted the delete before the entry was made past Holdfast", async () => {
+    const world = new SmbWorld();
+    const anna = await client(await world.server());
     const { file } = await anna.create("raced", { access: 0x10080, options: 1 });
     await must(anna, setInfoRequest(file, 13, Buffer.from([1])));
-    await must(anna, closeRequest((await anna.create("raced\\kept")).file));
+    await world.nodes.get("n1")?.vfs.makeDirectory("raced/kept");
     assert.equal((await send(anna, closeRequest(file))).status, STATUS_DIRECTORY_NOT_EMPTY);
   });
 });
