@@ -6,6 +6,8 @@ import mocha from "mocha";
 const { Base } = mocha.reporters;
 const SLOW_FILE_MS = 5_000;
 const SUMMARY_MAX = 400;
+/** See `itInSoak` in test/soak.ts. */
+const SOAK_ONLY = " (soak only)";
 
 export default class CountingReporter extends Base {
   constructor(runner, options) {
@@ -26,7 +28,11 @@ export default class CountingReporter extends Base {
     runner.on("suite", () => took());
     runner.on("test end", (test) => took(test.file));
     runner.on("suite end", (suite) => took(suite.file));
-    runner.on("pending", (test) => skipped.push(test.fullTitle()));
+    runner.on("pending", (test) => {
+      const title = test.fullTitle();
+      if (!title.endsWith(SOAK_ONLY)) skipped.push(title);
+      else console.log(`SOAK ONLY ${title.slice(0, -SOAK_ONLY.length)}`);
+    });
     runner.on("fail", (test, error) => {
       failed.push(`${test.fullTitle()}: ${summaryOf(error)}`);
       // At once: a process that hangs or dies later must not take it along.

@@ -9,3 +9,9 @@ export const repeats = (inCi: number, inSoak: number): number => (SOAK ? inSoak 
 /** SEED replays a run. Only a soak draws a new seed, so that a commit that has passed CI passes again. Print it on failure. */
 export const seedOr = (inCi: number): number =>
   Number(process.env["SEED"] || (SOAK ? randomInt(1_000_000, 2 ** 31) : inCi));
+
+/** A test for which CI has no time. The other tiers list it as `SOAK ONLY`: scripts/test-reporter.mjs knows it by this ending. */
+export function itInSoak(title: string, test: () => Promise<unknown>): void {
+  if (SOAK) it(title, test);
+  else it(`${title} (soak only)`);
+}

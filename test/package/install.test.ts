@@ -12,7 +12,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
-import { SOAK } from "../soak.js";
+import { itInSoak } from "../soak.js";
 import { freeBasePort, freshClone, needRegistry, newDirectory, root, runIn, succeed, Up } from "./npm.js";
 import { firstProgram } from "./first-program.js";
 
@@ -134,14 +134,13 @@ describe("an installation in an empty project", function () {
   });
 
   // npm installs all tools and builds once more, with the same script that packing has run.
-  if (SOAK)
-    it("from the repository's URL: the very same files", async () => {
-      const project = await install("url", "--allow-git=root", `git+file://${clone}`);
-      const installed = (name: string) => contentOf(join(directory, name, "node_modules", "holdfast"));
-      assert.deepEqual(installed("url"), installed("tarball"));
-      const said = await succeed(project, "npx", "--no-install", "holdfast", "--version");
-      assert.match(said, /^\d+\.\d+\.\d+\n$/);
-    });
+  itInSoak("from the repository's URL: the very same files", async () => {
+    const project = await install("url", "--allow-git=root", `git+file://${clone}`);
+    const installed = (name: string) => contentOf(join(directory, name, "node_modules", "holdfast"));
+    assert.deepEqual(installed("url"), installed("tarball"));
+    const said = await succeed(project, "npx", "--no-install", "holdfast", "--version");
+    assert.match(said, /^\d+\.\d+\.\d+\n$/);
+  });
 
   it("without optional packages: a small client, which says what nodes need", async () => {
     const project = await install("client", "--omit=optional", tarball);

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { giveToService, serviceDirectory } from "../service-user.js";
+import { giveToService, serviceDirectory, servicePath } from "../service-user.js";
 import { until } from "../until.js";
-import { runJob, tally } from "./job.js";
+import { root, runJob, tally } from "./job.js";
 import { runProcess } from "./process.js";
 
 describe("a job of the test runner", function () {
@@ -37,6 +37,13 @@ describe("a job of the test runner", function () {
   it("fails in CI for a suite that skips", async () => {
     const source = 'describe("a", () => { before(function () { this.skip(); }); it("b", () => {}); });';
     assert.deepEqual((await run(source, true)).failed, ["a b: skipped, and CI=true forbids that"]);
+  });
+
+  it("lists what only the soak tier runs, which is no skip", async () => {
+    const soak = JSON.stringify(servicePath(join(root, "dist", "test", "soak.js")));
+    const result = await run(`require(${soak}).itInSoak("takes long", async () => {});`, true);
+    assert.equal(tally([result]), "0 passed, 0 failed");
+    assert.match(result.output, /^SOAK ONLY takes long$/m);
   });
 
   it("fails if its process dies, during its tests or after them", async () => {

@@ -4,7 +4,7 @@ import { connect, type Session } from "../../src/client/index.js";
 import type { Lab } from "../lab/lab.js";
 import { useLab } from "../lab/mocha.js";
 import { WITHIN_MS } from "../lab/processes.js";
-import { repeats, SOAK } from "../soak.js";
+import { itInSoak, repeats } from "../soak.js";
 import { until } from "../until.js";
 import { cephFenceCases } from "./ceph-fence.js";
 import { fenced, mountAgain } from "./fences.js";
@@ -84,7 +84,7 @@ for (const storage of ["ceph", "gluster"] as const)
     this.timeout(4 * CALL_MS);
     const lab = useLab(fenced(storage));
     /** CI tries each failure under this load on CephFS. It has a killed node and a dead host on GlusterFS in dead-host. */
-    const itOnCephOrInSoak = storage === "ceph" || SOAK ? it : () => {};
+    const itOnCephOrInSoak = storage === "ceph" ? it : itInSoak;
 
     it("has a fence that is checked at the start and by check host, as the service user", async () => {
       for (const node of lab().nodes)

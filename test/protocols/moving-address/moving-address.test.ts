@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { SOAK } from "../../soak.js";
+import { itInSoak } from "../../soak.js";
 import { type Loss, missing, MovingAddress } from "./hosts.js";
 import { round } from "./round.js";
 
@@ -7,7 +7,8 @@ import { round } from "./round.js";
 const PAUSE_MS_MAX = 20_000;
 const WITHIN_MS = 240_000;
 /** In CI, kernel/failover kills the node with the virtual IP and silences its host. Only this test stops that node. */
-const LOSSES: readonly Loss[] = SOAK ? ["kill -9", "SIGSTOP", "cable pulled"] : ["SIGSTOP"];
+const IN_CI: Loss = "SIGSTOP";
+const LOSSES: readonly Loss[] = ["kill -9", "SIGSTOP", "cable pulled"];
 
 describe("SMB clients at an address that moves", function () {
   this.timeout(WITHIN_MS);
@@ -24,7 +25,7 @@ describe("SMB clients at an address that moves", function () {
   after(() => hosts?.close());
 
   for (const how of LOSSES)
-    it(`go on with their files, locks and data after this: ${how}`, async () => {
+    (how === IN_CI ? it : itInSoak)(`go on with their files, locks and data after this: ${how}`, async () => {
       const pause = await round(hosts as MovingAddress, how, how.replace(/\W+/g, "-"));
       assert.ok(pause < PAUSE_MS_MAX, `${Math.round(pause)} ms`);
       console.log(`      ${Math.round(pause)} ms without an answer`);
