@@ -14,7 +14,7 @@ import {
   numberOf,
 } from "../wire/typed-values.js";
 import { type AskedCluster, askAny, askEach, askInTurn } from "./ask.js";
-import { collectStatus, type StatusRow } from "./status.js";
+import { collectStatus } from "./status.js";
 
 /** Their values are text, which YAML would cut at ` #` or take for a number. */
 const TEXT_FIELDS = ["path", "snapshots", "adopt"];
@@ -75,14 +75,6 @@ function yamlOf(text: string, label: string): unknown {
       next: "check its brackets and quotes",
     });
   }
-}
-
-/** The warnings of `status` that are about one share, without its name. */
-export function warningsOfShare(rows: readonly Pick<StatusRow, "warnings">[], share: string): string[] {
-  // A share's name has no colon.
-  const prefix = `share ${share}: `;
-  const all = new Set(rows.flatMap(({ warnings }) => warnings));
-  return [...all].flatMap((text) => (text.startsWith(prefix) ? [text.slice(prefix.length)] : []));
 }
 
 /** What a user's removal would end: a sentence for each export that acts as the user, and each share that names the user. */

@@ -3,6 +3,7 @@ import type { ClientTls } from "../client/index.js";
 import { printableJson, printableLines } from "../wire/format.js";
 import { readContextFile } from "./context-file.js";
 import { readTls, type TlsFlags } from "./tls.js";
+import { millisecondsOf } from "../wire/typed-values.js";
 import { usageError } from "./usage-error.js";
 
 export { usageError } from "./usage-error.js";
@@ -40,7 +41,7 @@ export const USUAL_WIDTH = 80;
 /** Endpoints of the local cluster of `holdfast up`. */
 export const DEFAULT_ENDPOINTS = "127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403";
 
-const FORMATS: readonly string[] = ["table", "wide", "json", "yaml"] satisfies OutputFormat[];
+export const FORMATS: readonly string[] = ["table", "wide", "json", "yaml"] satisfies OutputFormat[];
 
 /** Checks the global options. Flags win over the environment, and that over the context file. */
 export function makeContext(
@@ -95,13 +96,12 @@ function parseEndpoints(text: string): string[] {
 
 /** Milliseconds of "250ms", "10s", "2m", "1h"; a bare number counts as seconds. */
 export function parseDuration(text: string, flag: string): number {
-  const match = /^(\d+(?:\.\d+)?)(ms|s|m|h)?$/.exec(text);
-  const unit = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 }[match?.[2] ?? "s"];
-  if (match === null || unit === undefined || Number(match[1]) <= 0) {
+  const ms = millisecondsOf(/^[\d.]+$/.test(text) ? `${text}s` : text) ?? 0;
+  if (ms <= 0) {
     throw usageError(
       `${flag} ${text} is not a duration`,
       `write for example ${flag} 250ms, ${flag} 10s or ${flag} 2m`,
     );
   }
-  return Number(match[1]) * unit;
+  return ms;
 }

@@ -16,6 +16,7 @@ import { addLock } from "./program/lock.js";
 import { addMembers } from "./program/members.js";
 import { addProcesses } from "./program/processes.js";
 import { addDomain } from "./program/domain.js";
+import { guardRepeats } from "./program/repeats.js";
 import { addShares } from "./program/shares.js";
 import { addUsers } from "./program/users.js";
 import { usageError } from "./usage-error.js";
@@ -76,6 +77,7 @@ export function buildProgram(): Command {
     does: "Print the version",
     examples: ["holdfast version"],
   }).action(() => void process.stdout.write(`${version}\n`));
+  guardRepeats(program);
   errorsInOneLine(program, "holdfast");
   return program;
 }

@@ -48,7 +48,7 @@ export function millisecondsOf(text: string): number | undefined {
     sum += Number(amount) * unit;
     length += part.length;
   }
-  return length > 0 && length === rest.length ? Math.round(sum) : undefined;
+  return length > 0 && length === rest.length ? Math.ceil(Number(sum.toFixed(6))) : undefined;
 }
 
 /** The number for a field, whose name gives its unit: it has `Ms` or `Bytes` in it, or none. */

@@ -23,6 +23,11 @@ export interface Ended {
 
 /** Longest wait of a command for a response: a mere bound, far beyond what a machine that is short of everything takes. */
 const TIMEOUT_FLAGS = ["--timeout", "100s"];
+
+/** `words`, behind those pairs of a flag and its value that they do not give themselves. */
+function withDefaults(pairs: readonly string[], words: readonly string[]): string[] {
+  return [...pairs.filter((_, i) => !words.includes(pairs[i - (i % 2)] ?? "")), ...words];
+}
 const STATE_WITHIN_MS = 60_000;
 const UNDISTURBED_TRIES_MAX = 5;
 
@@ -155,7 +160,7 @@ export class TestCluster {
   startNode(name: string, ...more: string[]): Proc {
     // A test that ran out of time goes on after its cluster has gone: nobody would end this node.
     if (this.isDestroyed) throw new Error(`${name} cannot start: its cluster was destroyed`);
-    const args = [this.commandOf(name), "node", "--config", this.node(name).config, ...more];
+    const args = [this.commandOf(name), "node", ...withDefaults(["--config", this.node(name).config], more)];
     // Tests that are root write configurations and mount disks before a start. What running nodes use is left alone.
     const isFirst = !this.nodes.some((node) => this.isRunning(node.name));
     giveToService(isFirst ? this.folder : this.node(name).data);
@@ -231,7 +236,7 @@ export class TestCluster {
 
   /** Runs a CLI command against this cluster. */
   cli(...args: string[]): Promise<Ended> {
-    return run(["--endpoints", this.endpoints, ...TIMEOUT_FLAGS, ...args]);
+    return run(withDefaults(["--endpoints", this.endpoints, ...TIMEOUT_FLAGS], args));
   }
 
   /**

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import { parseSince } from "../since.js";
-import { action, atLeastOne } from "./action.js";
+import { action, collect, atLeastOne } from "./action.js";
 import { addCommand } from "./help.js";
 
 const records = () => import("../commands/failovers.js");
@@ -37,17 +37,21 @@ export function addEvents(program: Command): void {
   })
     .option("--since <when>", "a revision, 10m, 20:15 or 2026-12-18T20:15")
     .option("-f, --follow", "keep printing new events")
-    .option("--kind <kinds>", "only these kinds, comma-separated")
+    .option("--kind <kinds>", "only these kinds, comma-separated", collect)
     .option("--all", "all kinds, including clients' opens and closes")
     .option("--limit <n>", "maximum number of events", "1000")
     .action(
-      action<[{ since?: string; follow?: boolean; kind?: string; all?: boolean; limit: string }]>(
+      action<[{ since?: string; follow?: boolean; kind?: string[]; all?: boolean; limit: string }]>(
         async (context, options) =>
           (await import("../commands/events.js")).events(context, {
             ...(options.since === undefined ? {} : { since: parseSince(options.since, Date.now()) }),
             follow: options.follow ?? false,
             all: options.all ?? false,
-            kinds: options.kind?.split(",").filter((each) => each !== "") ?? [],
+            kinds:
+              options.kind
+                ?.join()
+                .split(",")
+                .filter((each) => each !== "") ?? [],
             limit: atLeastOne(options.limit, "--limit"),
           }),
       ),

@@ -62,7 +62,7 @@ export function addShares(program: Command): void {
     ),
   );
   addCommand(shares, "reset <name>", {
-    does: "Give a share back to the configuration file: drop its changes, or undo its removal",
+    does: "Set a share back to what the configuration file says, also a removed one",
     examples: ["holdfast shares reset plans"],
   }).action(
     action<[string]>(async (context, name) => (await commands()).changeShare(context, "reset", name)),
