@@ -1,25 +1,61 @@
-import type { Command } from "commander";
+import type { Command, Option } from "commander";
+import { FORMATS } from "./context.js";
+
+/** Values that a command checks itself, in its own words. */
+const VALUES: Readonly<Record<string, readonly string[]>> = {
+  "--output": FORMATS,
+  "--storage": ["ceph", "gluster", "nfs", "other", "local"],
+};
+
+/** An option that takes a value: one of `words`, a file's name, or what no script can know. */
+interface Valued {
+  readonly flags: readonly string[];
+  readonly words: readonly string[];
+  readonly isFile: boolean;
+}
+
+function valuedOf({ short, long, flags, argChoices }: Option): Valued {
+  return {
+    flags: [short, long].filter((flag) => flag !== undefined),
+    words: argChoices ?? VALUES[long ?? ""] ?? [],
+    isFile: /<(file|directory)>/.test(flags),
+  };
+}
 
 /** What may follow a command: " members" and its words, each with what it is for. */
 interface Place {
   readonly path: string;
   readonly commands: readonly (readonly [word: string, description: string])[];
   readonly options: readonly (readonly [word: string, description: string])[];
+  readonly valued: readonly Valued[];
 }
 
-function* placesOf(command: Command, path = "", outer: Place["options"] = []): Generator<Place> {
-  const own = command.options.filter(({ hidden }) => !hidden);
-  const options = [
-    ...own.map((option) => [option.long ?? option.short ?? "", option.description] as const),
-    ...outer,
-  ];
+function* placesOf(command: Command, path = "", outer: readonly Option[] = []): Generator<Place> {
+  const options = [...command.options.filter(({ hidden }) => !hidden), ...outer];
+  const words = path === " completion" ? shells.map((shell) => [shell, `for ${shell}`] as const) : [];
   yield {
     path,
-    commands: command.commands.map((each) => [each.name(), each.description()] as const),
-    options,
+    commands: [...command.commands.map((each) => [each.name(), each.description()] as const), ...words],
+    options: options.map((option) => [option.long ?? option.short ?? "", option.description] as const),
+    valued: options.filter(({ required }) => required).map(valuedOf),
   };
   for (const each of command.commands)
     yield* placesOf(each, `${path} ${each.name()}`, path === "" ? options : outer);
+}
+
+/** Branches for a `case` over the path and the word before the cursor. Options of the program hold at every path. */
+function valueCases(places: readonly Place[], complete: (option: Valued) => string): string {
+  const isGlobal = ({ flags }: Valued) => places[0]?.valued.some((each) => each.flags[0] === flags[0]);
+  return places
+    .flatMap(({ path, valued }) =>
+      valued
+        .filter((option) => path === "" || !isGlobal(option))
+        .map((option) => {
+          const patterns = option.flags.map((flag) => `${path === "" ? "*" : ""}"${path} ${flag}"`);
+          return `    ${patterns.join("|")}) ${complete(option)} ;;`;
+        }),
+    )
+    .join("\n");
 }
 
 /** File names come where nothing of ours fits. */
@@ -29,8 +65,14 @@ function bash(places: readonly Place[]): string {
     const words = [...commands, ...options].map(([word]) => word);
     return `    "${path}") words="${words.join(" ")}" ;;`;
   });
+  const values = valueCases(places, ({ words, isFile }) =>
+    isFile ? "COMPREPLY=(); return" : `words="${words.join(" ")}"; compopt +o default 2>/dev/null`,
+  );
   return `_holdfast() {
-  local word path="" words=""
+  local word path="" words="" current="\${COMP_WORDS[COMP_CWORD]}" before="\${COMP_WORDS[COMP_CWORD-1]}"
+  # --output=json is three words.
+  [[ "$before" != = ]] || before="\${COMP_WORDS[COMP_CWORD-2]}"
+  [[ "$current" != = ]] || current=""
   for word in "\${COMP_WORDS[@]:1:COMP_CWORD-1}"; do
     case "$path $word" in
       ${known.join("|")}) path="$path $word" ;;
@@ -39,7 +81,10 @@ function bash(places: readonly Place[]): string {
   case "$path" in
 ${cases.join("\n")}
   esac
-  COMPREPLY=($(compgen -W "$words" -- "\${COMP_WORDS[COMP_CWORD]}"))
+  case "$path $before" in
+${values}
+  esac
+  COMPREPLY=($(compgen -W "$words" -- "$current"))
 }
 complete -o default -F _holdfast holdfast
 `;
@@ -54,6 +99,10 @@ function zsh(places: readonly Place[]): string {
     ({ path, commands, options }) =>
       `    "${path}") commands=(${described(commands)}); options=(${described(options)}) ;;`,
   );
+  const values = valueCases(
+    places,
+    ({ words, isFile }) => `${isFile ? "_files" : `compadd -- ${words.join(" ")}`}; return`,
+  );
   return `#compdef holdfast
 compdef _holdfast holdfast
 _holdfast() {
@@ -66,6 +115,9 @@ _holdfast() {
   done
   case "$place" in
 ${cases.join("\n")}
+  esac
+  case "$place $words[CURRENT-1]" in
+${values}
   esac
   if [[ "$PREFIX" == -* ]]; then
     _describe -o option options
@@ -86,14 +138,19 @@ function quoted(text: string, quote: string): string {
 
 function fish(places: readonly Place[]): string {
   const literal = (text: string) => quoted(text.replaceAll("\\", "\\\\"), "\\'");
-  const lines = places.flatMap(({ path, commands, options }) => {
+  const lines = places.flatMap(({ path, commands, options, valued }) => {
     const here = `complete -c holdfast -n ${literal(`test "$(__holdfast_path)" = "${path}"`)}`;
+    const optionOf = (word: string) => {
+      const { flags = [word], words, isFile } = valued.find((each) => each.flags.includes(word)) ?? {};
+      const names = flags.map((flag) =>
+        flag.startsWith("--") ? `-l ${flag.slice(2)}` : `-s ${flag.slice(1)}`,
+      );
+      const value = words === undefined ? [] : [isFile ? "-r" : `-x -a ${literal(words.join(" "))}`];
+      return [...names, ...value].join(" ");
+    };
     return [
       ...commands.map(([word, text]) => `${here} -f -a ${word} -d ${literal(text)}`),
-      ...options.map(
-        ([word, text]) =>
-          `${here} ${word.startsWith("--") ? `-l ${word.slice(2)}` : `-s ${word.slice(1)}`} -d ${literal(text)}`,
-      ),
+      ...options.map(([word, text]) => `${here} ${optionOf(word)} -d ${literal(text)}`),
     ];
   });
   return `function __holdfast_path

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { completionFor } from "../../src/cli/completion.js";
+import { siteSchema } from "../../src/cli/deploy/plan.js";
 import { buildProgram } from "../../src/cli/program.js";
 
 describe("completion", () => {
@@ -21,6 +22,15 @@ describe("completion", () => {
     assert.deepEqual(offered("members", "add", "n4", "--g"), ["--grpc"]);
     assert.deepEqual(offered("-o", "wide", "snapshot", "re"), ["restore"]);
     assert.deepEqual(offered("nodes", "--endp"), ["--endpoints"]);
+  });
+
+  it("offers values where one is due, and no flags", () => {
+    assert.deepEqual(offered("init", "--storage", ""), siteSchema.shape.storage.options);
+    assert.deepEqual(offered("shares", "list", "-o", ""), ["table", "wide", "json", "yaml"]);
+    assert.deepEqual(offered("--output", "=", "j"), ["json"]);
+    assert.deepEqual(offered("files", "acl", "--inherit", "="), ["on", "off"]);
+    assert.deepEqual(offered("completion", "z"), ["zsh"]);
+    for (const flag of ["--mount", "--name"]) assert.deepEqual(offered("init", flag, ""), [""]);
   });
 
   it("is there for each shell, with every command", () => {
