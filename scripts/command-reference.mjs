@@ -5,6 +5,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { buildProgram, EXIT_CODES } from "../dist/src/cli/program.js";
 import { CONNECTION, examplesOf, GROUPS, notesOf } from "../dist/src/cli/program/help.js";
+import { PAGES } from "./configuration-page.mjs";
 import { wrapProse } from "./wrap-prose.mjs";
 
 const { version } = JSON.parse(readFileSync(new URL("../package.json", import.meta.url), "utf8"));
@@ -148,10 +149,10 @@ const commandLines = (all) => all.flatMap((line) => [".IP", roff(line)]);
 const part = (heading, lines) => (lines.length > 0 ? [`.SH ${heading}`, ...lines] : []);
 
 /** It has no date, so that one source always gives the same bytes. */
-function manualPage(name, does, parts) {
-  const title = `.TH ${roff(name.toUpperCase())} 1 "" "Holdfast ${roff(version)}" "Holdfast Manual"`;
+function manualPage(name, does, parts, section = 1) {
+  const title = `.TH ${roff(name.toUpperCase())} ${section} "" "Holdfast ${roff(version)}" "Holdfast Manual"`;
   const summary = `${roff(name)} \\- ${roff(does[0].toLowerCase() + does.slice(1))}`;
-  return [`${name}.1`, [title, ".nh", ".ad l", ...part("NAME", [summary]), ...parts, ""].join("\n")];
+  return [`${name}.${section}`, [title, ".nh", ".ad l", ...part("NAME", [summary]), ...parts, ""].join("\n")];
 }
 
 function commandPage(entry) {
@@ -172,6 +173,35 @@ function commandPage(entry) {
   ]);
 }
 
+const filePageName = ({ file }) => `holdfast-${file}`;
+const filePages = Object.values(PAGES).map((page) => `${bold(filePageName(page))}(5)`);
+
+/** The page of a configuration file. Code spans of its Markdown become bold, and links their text. */
+function filePage(page) {
+  const marked = (markdown) =>
+    markdown
+      .replace(/\[([^\]]+)\]\([^)]+\)/g, "$1")
+      .split("`")
+      .map((piece, i) => (i % 2 === 1 ? bold(piece) : roff(piece)))
+      .join("");
+  const row = (cells) => {
+    const [term, ...middle] = cells.slice(0, -1).filter((cell) => cell !== "");
+    return [".TP", marked([term, ...middle.map((cell) => `(${cell})`)].join(" ")), marked(cells.at(-1))];
+  };
+  const block = (each) => {
+    if (typeof each === "string") return [".PP", marked(each)];
+    return each.example ? [".nf", ...each.example.split("\n").map(roff), ".fi"] : each.rows.flatMap(row);
+  };
+  const blocks = (all) => all.flatMap(block).filter((line, i) => i > 0 || line !== ".PP");
+  const others = filePages.filter((name) => !name.includes(roff(page.file)));
+  const parts = [
+    ...part("DESCRIPTION", blocks(page.intro)),
+    ...Object.entries(page.sections).flatMap(([heading, all]) => part(heading.toUpperCase(), blocks(all))),
+    ...part("SEE ALSO", [[`${bold("holdfast")}(1)`, ...others].join(", ")]),
+  ];
+  return manualPage(filePageName(page), page.does, parts, 5);
+}
+
 function mainPage() {
   const [summary] = program.description().split(":");
   const listed = (entry) => [".TP", `${bold(pageName(entry))}(1)`, roff(entry.does)];
@@ -184,7 +214,7 @@ function mainPage() {
     ),
     ...part("OPTIONS", [roff(GLOBALS), ...items(optionsOf(program))]),
     ...part("EXIT STATUS", items(exitCodes())),
-    ...part("SEE ALSO", [`${bold(WATCHDOG.name)}(1)`]),
+    ...part("SEE ALSO", [[`${bold(WATCHDOG.name)}(1)`, ...filePages].join(", ")]),
   ]);
 }
 
@@ -192,7 +222,11 @@ const [flag, directory, ...rest] = process.argv.slice(2);
 if (flag === undefined) process.stdout.write(wrapProse(markdown()));
 else if (flag === "--man" && directory && rest.length === 0) {
   mkdirSync(directory, { recursive: true });
-  for (const [name, page] of [mainPage(), ...[...commands, WATCHDOG].map(commandPage)])
+  for (const [name, page] of [
+    mainPage(),
+    ...[...commands, WATCHDOG].map(commandPage),
+    ...Object.values(PAGES).map(filePage),
+  ])
     writeFileSync(join(directory, name), page);
 } else {
   process.stderr.write("usage: node scripts/command-reference.mjs [--man DIRECTORY]\n");

@@ -115,7 +115,10 @@ function addManual() {
   mkdirSync(pages);
   run(process.execPath, join(root, "scripts", "command-reference.mjs"), "--man", pages);
   for (const page of readdirSync(pages))
-    write(`usr/share/man/man1/${page}.gz`, gzipSync(readFileSync(join(pages, page)), { level: 9 }));
+    write(
+      `usr/share/man/man${page.at(-1)}/${page}.gz`,
+      gzipSync(readFileSync(join(pages, page)), { level: 9 }),
+    );
   // The pages link to deploy/ and examples/, so they stay beside those.
   for (const name of ["README.md", "CHANGELOG.md", "docs", "deploy", "examples"])
     symlinkSync(`../../../lib/holdfast/${name}`, join(tree, DOCS, name));

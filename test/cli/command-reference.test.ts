@@ -28,16 +28,25 @@ describe("the reference of the commands", () => {
       const names = [...buildProgram().commands.map((each) => each.name()), "companion"];
       assert.deepEqual(
         readdirSync(directory).toSorted(),
-        ["holdfast.1", ...names.map((name) => `holdfast-${name}.1`)].toSorted(),
+        [
+          "holdfast.1",
+          "holdfast-node.yaml.5",
+          "holdfast-cluster.yaml.5",
+          ...names.map((name) => `holdfast-${name}.1`),
+        ].toSorted(),
       );
       const page = (name: string) => readFileSync(join(directory, name), "utf8");
       for (const name of readdirSync(directory))
         assert.doesNotMatch(
           page(name),
-          /^\.(?!(TH|SH|SS|TP|PP|IP|nh|ad)\b)|(?<!\\)-|['`^~]|\P{ASCII}/mu,
+          /^\.(?!(TH|SH|SS|TP|PP|IP|nh|ad|nf|fi)\b)|(?<!\\)-|['`^~]|\P{ASCII}/mu,
           name,
         );
       assert.ok(page("holdfast-cordon.1").includes("n2 \\-\\-reason \\(aqdisk replacement\\(aq\n"));
+      assert.match(
+        page("holdfast-cluster.yaml.5"),
+        /^\.TP\n\\fBports\.nfs\\fR \(unset; 1 to 65535\)\nThe port of NFS/m,
+      );
       assert.match(page("holdfast-files.1"), /^\.SS "holdfast files put .*<local> <target>"$/m);
     } finally {
       rmSync(directory, { recursive: true });

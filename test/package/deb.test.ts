@@ -83,6 +83,7 @@ describe("the Debian package", function () {
       "doc/holdfast/docs/operating/setting-up.md",
       "man/man1/holdfast.1.gz",
       "man/man1/holdfast-install.1.gz",
+      "man/man5/holdfast-cluster.yaml.5.gz",
       "bash-completion/completions/holdfast",
       "zsh/vendor-completions/_holdfast",
       "fish/vendor_completions.d/holdfast.fish",
