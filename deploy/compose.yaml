@@ -1,25 +1,33 @@
 # A trial on one machine: three nodes with TLS, SMB and watchdogs. One volume stands for the shared storage, and all
 # containers see all keys. From this directory:
+#   make -C .. deb
 #   docker compose up --build --detach
 #   docker compose run --rm holdfast status
 #   docker compose run --rm holdfast users passwd anna
 #   smbclient //10.77.0.1/demo -U anna
-# CI runs these services as processes in network namespaces. Docker itself is untested.
+# CI runs these services with podman. Docker and Compose themselves are untested.
 x-volumes: [&demo "demo:/srv/holdfast/demo", &certs "certs:/certs:ro"]
 
 x-settings: &settings
   HOLDFAST_NODE_TLS_CA: /certs/ca.crt
   HOLDFAST_NODE_SMB_LISTEN: 0.0.0.0:445
+  HOLDFAST_NODE_AUDIT_FILE: /dev/stdout
+
+x-image: &image
+  image: holdfast
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: [no-new-privileges]
 
 x-tool: &tool
-  image: holdfast
+  <<: *image
   pull_policy: never
   networks: [cluster]
   healthcheck: { disable: true }
   depends_on: { certs: { condition: service_completed_successfully } }
 
 x-node: &node
-  image: holdfast
+  <<: *image
   pull_policy: never
   depends_on: { certs: { condition: service_completed_successfully } }
   restart: unless-stopped
@@ -30,23 +38,21 @@ x-node: &node
 x-companion: &companion
   <<: *tool
   entrypoint: [node, --max-semi-space-size=1, bin/holdfast-companion.js, /var/lib/holdfast]
-  init: true
   restart: unless-stopped
 
 services:
   certs:
+    <<: *image
     build: { context: .., dockerfile: deploy/Dockerfile }
-    image: holdfast
     network_mode: none
     volumes: ["certs:/certs"]
     entrypoint:
       - sh
       - -ec
       - |
-        certs="node bin/holdfast.js certs"
-        [ -e /certs/ca.key ] || $$certs authority --folder /certs
-        for i in 1 2 3; do $$certs node n$$i 10.77.0.$$i --folder /certs; done
-        $$certs operator admin --folder /certs
+        [ -e /certs/ca.key ] || holdfast certs authority --folder /certs
+        for i in 1 2 3; do holdfast certs node n$$i 10.77.0.$$i --folder /certs; done
+        holdfast certs operator admin --folder /certs
   n1:
     <<: *node
     networks: { cluster: { ipv4_address: 10.77.0.1 } }
