@@ -2,6 +2,7 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join, relative, sep } from "node:path";
 import { fileURLToPath } from "node:url";
+import { unwiredExports } from "./unwired-exports.mjs";
 import { COLUMNS, longLinesOf, pagesOf } from "./wrap-prose.mjs";
 
 // The argument, for tests: another tree with a `src`.
@@ -298,6 +299,8 @@ for (const top of ["src", "test", "bench"].filter((name) => readdirSync(root).in
         if (term !== undefined) problems.push(`${file}: "${word}" in the name ${name}; write: ${term}`);
       }
   }
+
+problems.push(...unwiredExports(root));
 
 if (problems.length > 0) {
   console.error(problems.join("\n"));

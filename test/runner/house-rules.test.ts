@@ -114,6 +114,35 @@ describe("the house rules", () => {
     ]);
   });
 
+  it("reject an export that the product does not use, unless it is public", () => {
+    const problems = problemsOf({
+      "../package.json": JSON.stringify({ exports: { ".": { types: "./dist/src/client/index.d.ts" } } }),
+      "../test/a.test.ts":
+        'import { tested, twin } from "../src/wire/a.js";\nimport { sim } from "../src/testing/sim.js";',
+      "../scripts/page.mjs": 'const { forScript } = await import("../dist/src/wire/a.js");',
+      "client/index.ts": 'export { open as connect } from "../wire/index.js";',
+      "client/use.ts": [
+        'import {\n  type Shape,\n  used as mine,\n} from "../wire/index.js";',
+        'import { twin } from "../wire/b.js";',
+        'import * as b from "../wire/b.js";\nimport * as table from "../wire/table.js";',
+        "b.member(Object.keys(table));",
+      ].join("\n"),
+      "testing/sim.ts": "export const sim = 1;\nexport const idle = 1;",
+      "wire/a.ts": [
+        "/** `tested` is named in a comment. */\nexport async function tested() {} // tested",
+        "export class Unused {}\nexport const twin = 1;\nexport interface Shape {}",
+        "export const own = 1;\nexport const used = own;\nexport const open = 1;\nexport const forScript = 1;",
+      ].join("\n"),
+      "wire/b.ts": "export const twin = 1;\nexport const member = 1;\nexport const otherMember = 1;",
+      "wire/index.ts": 'export * from "./a.js";',
+      "wire/table.ts": "export const ROW = 1;",
+    });
+    assert.deepEqual(
+      problems.map((line) => /: the product does not use (\w+);/.exec(line)?.[1]),
+      ["idle", "tested", "Unused", "twin", "otherMember"],
+    );
+  });
+
   it("find an import cycle that closes through a type", () => {
     const problems = problemsOf({
       "vfs/a.ts": 'import { b } from "./b.js";\nimport { c } from "./c.js";',
