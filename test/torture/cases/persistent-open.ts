@@ -223,6 +223,24 @@ export const persistentOpenCases: readonly Case[] = [
     },
   },
   {
+    name: "a directory that is delete pending takes no name while its holder is away",
+    run: async (world, lose) => {
+      const path = "dir-pending";
+      const [a, b] = [await world.holder(path), await world.other(`${path}-b`)];
+      const making = { makeDirectory: { share: "ca", path } };
+      await b.must(making);
+      const held = await a.hold(path, { disposition: D.OPEN, wantDirectory: true });
+      await a.must({ setInfo: { handle: held.reply.handle ?? null, deleteOnClose: true } });
+      await lose();
+      await b.refused(ErrorCode.DELETE_PENDING, { open: b.openRequest(`${path}/new`, {}) });
+      await a.back();
+      await a.resume(held);
+      await a.close(held);
+      // It is gone.
+      await b.must(making);
+    },
+  },
+  {
     name: "directory-disconnect",
     run: async (world, lose) => {
       const a = await world.holder("dir-disconnect");
