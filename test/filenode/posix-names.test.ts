@@ -132,6 +132,23 @@ for (const features of [{}, { streams: true, followSymlinks: true }])
       assert.equal(readdirSync(disk.at(".holdfast/directories")).length, 3);
     });
 
+    it("stores a creation time as other sessions do, and keeps the file's id", async () => {
+      const { one, bob } = await start();
+      const createdOf = async (path: string) =>
+        (await bob.must({ stat: { share, path } })).stat?.info?.createdMs;
+      await one.openFile("made", { posix: { mode: 0o444, created: { ms: 1000 } } });
+      const { done } = await one.change({
+        makeDirectory: { share, path: "d", posix: { created: { ms: 2000 } } },
+      });
+      assert.deepEqual([await createdOf("made"), await createdOf("d")], [1000, 2000]);
+      await one.change({ setAttributes: { share, path: "d", posix: { created: { ms: 3000 } } } });
+      await one.change({
+        setAttributes: { share, path: "a/b/f", size: 1, posix: { created: { ms: 4000 } } },
+      });
+      assert.deepEqual([await createdOf("d"), await createdOf("a/b/f")], [3000, 4000]);
+      assert.equal((await one.stat("d")).fileId, done?.created?.fileId);
+    });
+
     it("keeps mode and owner as labels, and never takes its own access away", async () => {
       const { one, bob } = await start();
       const open = await one.openFile("made", {

@@ -6,6 +6,7 @@ import type { NodeCore } from "../core.js";
 import { performEffect } from "../effects/index.js";
 import { gatedVfs, perform, performEarly } from "../effects/runs.js";
 import { effectReply } from "../effects/outcome.js";
+import type { Performed } from "../effects/table.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, type Reply, executeToEnd } from "./call.js";
 import { changeLocally } from "../commit/local.js";
@@ -117,11 +118,15 @@ export async function effectOnce(core: NodeCore, call: Call, requested: EffectRe
   if (effect.status === v1.EffectResult.Status.PERFORM && effect.effect) {
     await requested.beforePerform?.();
     const take = (response: v1.ICommandResult) => noteHandle(requested, response);
+    let acknowledged: Uint8Array | null | undefined;
     const performance = {
       data: requested.data,
       take,
       vfs: requested.vfs,
-      acknowledge: () => noteRenamed(requested),
+      acknowledge({ finish }: Performed) {
+        acknowledged = finish.outcome;
+        noteRenamed(requested);
+      },
     };
     const finished = await (mode === "defer" && !result.repeated ? performEarly : perform)(
       core,
@@ -129,7 +134,7 @@ export async function effectOnce(core: NodeCore, call: Call, requested: EffectRe
       call.session,
       performance,
     );
-    return storedReply(finished?.effect?.outcome) ?? effectReply(effect.effect);
+    return storedReply(finished?.effect?.outcome ?? acknowledged) ?? effectReply(effect.effect);
   }
   return storedReply(effect.outcome) ?? (effect.effect ? effectReply(effect.effect) : { done: {} });
 }

@@ -316,7 +316,7 @@ export async function makeDirectoryCall(
       directory: true,
       fileId: stat?.fileId ?? "",
       descriptor: await permissions?.attributeOfNew({ path, directory: true }),
-      ...labelsOfNew(call, request),
+      ...labelsOfNew(core, call, request),
       ...(staged === null ? {} : { description: staged }),
     };
   });

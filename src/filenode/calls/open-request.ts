@@ -80,6 +80,7 @@ export function accessBeyondAcl(
 }
 
 export function openCommand(
+  core: NodeCore,
   call: Call,
   request: v1.IOpenRequest,
   path: string,
@@ -110,7 +111,7 @@ export function openCommand(
     maximalAccess: access.all,
     closeMyOrphans: request.closeMyOrphans ?? false,
     handleId,
-    ...labelsOfNew(call, request),
+    ...labelsOfNew(core, call, request),
     ...(request.putsOnly && { putsOnly: true }),
   };
 }

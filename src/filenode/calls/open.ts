@@ -67,7 +67,7 @@ export async function openCall(core: NodeCore, call: Call, asked: v1.IOpenReques
     try {
       const permitted =
         stat === null ? request : await permittedOpen(vfs, path, stat, withinAcl(request, file.rights));
-      const command = openCommand(call, permitted, path, handleId, observed(stat, revision));
+      const command = openCommand(core, call, permitted, path, handleId, observed(stat, revision));
       if (openOwner) command.openOwner = openOwner;
       if (request.ignoreCase && core.has("askedPaths")) command.askedPath = file.asked;
       if (request.mode && core.has("handleChanges")) command.createOptions = request.mode & OpenMode.all;

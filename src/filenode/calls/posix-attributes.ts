@@ -24,8 +24,8 @@ export async function setAttributesCall(
   needPosix(call.session, "set_attributes");
   for (const time of [request.modified, request.accessed]) checkTime(time);
   const size = (request.size ?? null) === null ? null : position(request.size, "size");
-  const { mode, uid, gid } = request.posix ?? {};
-  const setsLabels = (mode ?? uid ?? gid ?? null) !== null;
+  const { mode, uid, gid, created } = request.posix ?? {};
+  const setsLabels = (mode ?? uid ?? gid ?? created ?? null) !== null;
   // Linux sends a time with each truncation.
   const needed =
     (size === null ? 0 : access.writeData) | (size === null || setsLabels ? access.writeAttributes : 0);
@@ -72,7 +72,7 @@ function apply(
     const seenRevision = core.revision;
     const { stat, rights, ...subject } = await find();
     // Without that right only a truncation gets here, and leaves the time that the storage gives it.
-    const posixAttributes = encodedChange(rights & access.writeAttributes ? request : {});
+    const posixAttributes = encodedChange(core, rights & access.writeAttributes ? request : {});
     const { share, path, vfs } = subject;
     const { fileId, directory } = stat;
     const effect = { ...subject, fileId, directory, posixAttributes, seenRevision };

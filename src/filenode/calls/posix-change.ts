@@ -1,7 +1,10 @@
 /** How the labels and times of a POSIX session go into an intent. */
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
+import type { NodeCore } from "../core.js";
 import type { Caller } from "../resolve.js";
+import { needFeature } from "./call.js";
+import { checkTime } from "./info.js";
 
 const MODE_BITS = 0o7777;
 /** For chown(2), no change. */
@@ -10,20 +13,29 @@ const NO_ID = 0xffff_ffff;
 type Change = Pick<v1.ISetAttributesRequest, "posix" | "modified" | "accessed">;
 
 /** For `EffectRecord.posixAttributes`. It is never empty. */
-export function encodedChange({ posix, modified = null, accessed = null }: Change): Uint8Array {
-  const { mode = null, uid = null, gid = null } = posix ?? {};
+export function encodedChange(
+  core: NodeCore,
+  { posix, modified = null, accessed = null }: Change,
+): Uint8Array {
+  const { mode = null, uid = null, gid = null, created = null } = posix ?? {};
+  if (created !== null) needFeature(core, "posixCreationTimes", "creation times of POSIX sessions");
+  checkTime(created);
   if (mode !== null && mode > MODE_BITS)
     throw new HoldfastError(
       ErrorCode.INVALID_PARAMETER,
       `mode 0${mode.toString(8)} has more than twelve bits`,
     );
   const labels = { mode, uid: uid === NO_ID ? null : uid, gid: gid === NO_ID ? null : gid };
-  return v1.SetAttributesRequest.encode({ posix: labels, modified, accessed }).finish();
+  return v1.SetAttributesRequest.encode({ posix: { ...labels, created }, modified, accessed }).finish();
 }
 
 /** The labels of a file that the call may create. Other sessions have none. */
-export function labelsOfNew({ session }: Caller, { posix }: Change): { posixAttributes?: Uint8Array } {
-  return session.record.posix && posix ? { posixAttributes: encodedChange({ posix }) } : {};
+export function labelsOfNew(
+  core: NodeCore,
+  { session }: Caller,
+  { posix }: Change,
+): { posixAttributes?: Uint8Array } {
+  return session.record.posix && posix ? { posixAttributes: encodedChange(core, { posix }) } : {};
 }
 
 export function isSymlink(path: string): HoldfastError {

@@ -132,7 +132,11 @@ async function reaches(
 }
 
 /** The hidden names that files have for their handles count as no links, and are no paths. */
-export async function discountHiddenNames(core: NodeCore, share: string, infos: readonly v1.IFileInfo[]): Promise<void> {
+export async function discountHiddenNames(
+  core: NodeCore,
+  share: string,
+  infos: readonly v1.IFileInfo[],
+): Promise<void> {
   const correct = async (info: v1.IFileInfo) => {
     const hidden = new Set([info.name ?? ""].filter(isRemoved));
     if (hidden.size > 0) Object.assign(info, { name: "", path: "" });

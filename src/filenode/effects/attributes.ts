@@ -25,11 +25,14 @@ export function directoryAttributesOf(attributes: number): VfsAttributes {
     : { marks: dosAttributes };
 }
 
-/** The mode, uid and gid that an effect of a POSIX session sets; empty: it names none. */
+/** The mode, uid, gid and creation time that an effect of a POSIX session sets; empty: it names none. */
 export function labelsOf({ posixAttributes }: Effect): VfsAttributes {
   if (posixAttributes.length === 0) return {};
-  const { mode, uid, gid } = v1.SetAttributesRequest.decode(posixAttributes).posix ?? {};
-  return { labels: { mode: mode ?? undefined, uid: uid ?? undefined, gid: gid ?? undefined } };
+  const { mode, uid, gid, created } = v1.SetAttributesRequest.decode(posixAttributes).posix ?? {};
+  return {
+    labels: { mode: mode ?? undefined, uid: uid ?? undefined, gid: gid ?? undefined },
+    ...creationTimeOf(created),
+  };
 }
 
 /** Null: a new file needs nothing beyond what the storage gives it. */
@@ -73,8 +76,12 @@ function wantedOf(change: v1.SetInfoRequest, { directory, marks = 0 }: VfsStat):
     ...(attributes ? kept(attributes) : {}),
     ...(attributes && !directory ? { archived: archived === true } : {}),
     ...timesOf(change),
-    ...(created ? { createdMs: msOf(created), createdTicks: created.ticks ?? 0 } : {}),
+    ...creationTimeOf(created),
   };
+}
+
+function creationTimeOf(created: v1.IFileTime | null | undefined): VfsAttributes {
+  return created ? { createdMs: msOf(created), createdTicks: created.ticks ?? 0 } : {};
 }
 
 /** The times of a change that the storage itself keeps. */

@@ -17,6 +17,8 @@ export interface EffectOutcome {
   readonly keptAt?: string;
   /** Of a new file or directory, if the effect has looked at it after its last change. It is not committed. */
   readonly stat?: VfsStat | undefined;
+  /** See `Done.created`. */
+  readonly created?: v1.IFileInfo;
 }
 
 /** The effect is rolled back; but the storage may still execute a former owner's late write. */
@@ -81,7 +83,7 @@ export type EffectRun = "first" | "unsynced" | "resolve";
 export type Effect = Readonly<Decoded<v1.IEffectRecord>>;
 
 /** The reply to the call behind an effect, once it is done; what is recorded as its outcome. */
-export function effectReply(effect: v1.IEffectRecord): Omit<v1.IFileResponse, "id"> {
-  if (effect.kind !== v1.EffectKind.EFFECT_APPEND) return { done: {} };
+export function effectReply(effect: v1.IEffectRecord, created?: v1.IFileInfo): Omit<v1.IFileResponse, "id"> {
+  if (effect.kind !== v1.EffectKind.EFFECT_APPEND) return { done: created ? { created } : {} };
   return { write: { written: effect.length ?? 0, offset: effect.offset ?? 0 } };
 }

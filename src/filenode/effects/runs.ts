@@ -8,6 +8,7 @@ import { openDirectory } from "../../vfs/directory.js";
 import { EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
 import type { NodeCore } from "../core.js";
 import { crashPoint } from "../crash-points.js";
+import { withCreated } from "./created.js";
 import { cleanEffect, type EffectOutcome, performEffect, resolveEffect } from "./index.js";
 import { effectReply, type EffectRun, outcomeClassOf, outcomeOpen, TakenBack } from "./outcome.js";
 import type { KnownWorkspaces } from "./workspace.js";
@@ -240,7 +241,12 @@ async function performNow(
   try {
     const gated = gatedVfs(core, record.share ?? "", vfs, admit);
     const known = core.workspacesIn(record.share ?? "");
-    const outcome = await act(gated, known, core.has("createsInPlace"));
+    const outcome = await withCreated(
+      core,
+      record,
+      gated,
+      await act(gated, known, core.has("createsInPlace")),
+    );
     return { incarnation, finish: finishOf(record, outcome), failure: null, stat: outcome.stat };
   } catch (thrown) {
     const failure = HoldfastError.from(thrown);
@@ -354,7 +360,7 @@ function finishOf(record: v1.IEffectRecord, outcome: EffectOutcome): v1.IFinishE
     directory: outcome.directory,
     ...(record.handleId?.length && record.kind === v1.EffectKind.EFFECT_DELETE
       ? {} // The close that triggered it has stored its own response.
-      : { outcome: v1.FileResponse.encode(effectReply(stands)).finish() }),
+      : { outcome: v1.FileResponse.encode(effectReply(stands, outcome.created)).finish() }),
     ...(outcome.keptAt ? { keptAt: outcome.keptAt } : {}),
     ...(outcome.createAction === undefined ? {} : { createAction: outcome.createAction }),
   };

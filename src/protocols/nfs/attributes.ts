@@ -64,6 +64,14 @@ const NAMES: ReadonlyMap<number, Name> = new Map(
   (Object.keys(Attribute) as Name[]).map((name) => [Attribute[name], name]),
 );
 
+/** What a new file gets with its create. The client sets the rest afterwards. */
+export const AT_CREATE: readonly number[] = [
+  Attribute.mode,
+  Attribute.owner,
+  Attribute.owner_group,
+  Attribute.time_create,
+];
+
 const BITMAP_WORDS_MAX = 8;
 const FH4_PERSISTENT = 0;
 const SET_TO_CLIENT_TIME4 = 1;
@@ -165,7 +173,7 @@ const WRITERS: Readonly<Record<Exclude<Name, WriteOnly>, (to: XdrWriter, of: Des
     ),
   mounted_on_fileid: (to, { file, info }) =>
     to.u64(file !== PSEUDO_ROOT && file.fileId === "" ? file.export.id : (info.posix?.inode ?? 0)),
-  suppattr_exclcreat: (to) => writeBitmap(to, [Attribute.mode, Attribute.owner, Attribute.owner_group]),
+  suppattr_exclcreat: (to) => writeBitmap(to, AT_CREATE),
 };
 
 /** Of the attributes that a client asks for, those that it gets. */
@@ -224,8 +232,9 @@ export function readSettings(reader: XdrReader, nowMs: number): Settings {
     else if (name === "mode") settings.posix.mode = values.u32() & MODE_BITS;
     else if (name === "owner") settings.posix.uid = readOwner(values);
     else if (name === "owner_group") settings.posix.gid = readOwner(values);
-    else if (name === "time_access_set") settings.accessed = readTime(values, nowMs);
-    else if (name === "time_modify_set") settings.modified = readTime(values, nowMs);
+    else if (name === "time_access_set") settings.accessed = readSetTime(values, nowMs);
+    else if (name === "time_create") settings.posix.created = readTime(values);
+    else if (name === "time_modify_set") settings.modified = readSetTime(values, nowMs);
     else throw new NfsError(name === undefined ? "ATTRNOTSUPP" : "INVAL");
   if (!values.isAtEnd) throw new BadXdr("more values than attributes");
   return settings;
@@ -238,16 +247,23 @@ export function readOffset(reader: XdrReader): number {
   return offset;
 }
 
-/** Numbers, as clients send them with AUTH_SYS (RFC 8881, 5.9). */
+/**
+ * Numbers, as clients send them with AUTH_SYS. A server that accepts an owner has to return the same string (RFC 8881, 5.9), which
+ * rules out `1000@domain` and leading zeros.
+ */
 function readOwner(reader: XdrReader): number {
   const text = reader.utf8() ?? "";
-  if (!/^\d{1,10}$/.test(text) || Number(text) >= 2 ** 32) throw new NfsError("BADOWNER");
+  if (!/^(0|[1-9]\d{0,9})$/.test(text) || Number(text) >= 2 ** 32) throw new NfsError("BADOWNER");
   return Number(text);
 }
 
 /** settime4. */
-function readTime(reader: XdrReader, nowMs: number): v1.IFileTime {
-  if (reader.u32() !== SET_TO_CLIENT_TIME4) return { ms: Math.floor(nowMs) };
+function readSetTime(reader: XdrReader, nowMs: number): v1.IFileTime {
+  return reader.u32() === SET_TO_CLIENT_TIME4 ? readTime(reader) : { ms: Math.floor(nowMs) };
+}
+
+/** nfstime4. */
+function readTime(reader: XdrReader): v1.IFileTime {
   const [seconds, ns] = [reader.i64(), BigInt(reader.u32())];
   if (ns >= NS_PER_S || seconds < SECONDS_MIN || seconds > SECONDS_MAX) throw new NfsError("INVAL");
   const ms = Number(seconds * 1000n + ns / NS_PER_MS);

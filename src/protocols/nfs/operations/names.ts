@@ -2,17 +2,14 @@
 import { ErrorCode } from "../../../wire/errors.js";
 import type { v1 } from "../../../wire/index.js";
 import { limits } from "../../../wire/limits.js";
-import { Attribute, changeOf, readSettings, type Settings, writeBitmap } from "../attributes.js";
+import { AT_CREATE, changeOf, readSettings, type Settings, writeBitmap } from "../attributes.js";
 import type { Compound, Operation } from "../compound.js";
 import { PSEUDO_ROOT, type ShareFile } from "../filehandles.js";
-import { atEntry, atPath, infoOf, lookUp, readName } from "../files.js";
+import { atEntry, atPath, entryOf, infoOf, lookUp, readName } from "../files.js";
 import { Unanswered } from "../model.js";
 import { FileType } from "../wire/opcodes.js";
 import { hasCode, NfsError } from "../wire/status.js";
 import type { XdrReader, XdrWriter } from "../wire/xdr.js";
-
-/** What a new file gets with its create. The client sets the rest afterwards. */
-const AT_CREATE: readonly number[] = [Attribute.mode, Attribute.owner, Attribute.owner_group];
 
 const S_ISGID = 0o2000;
 
@@ -68,7 +65,7 @@ export const create: Operation = async (compound, args, result) => {
   const name = readName(args);
   const settings = readSettings(args, compound.server.runtime.clock.wallMs());
   const posix = await labelsOf(compound, directory, settings, target === null);
-  await compound.change(directory, (send) =>
+  const { done } = await compound.change(directory, (send) =>
     atEntry(compound, directory, name, (at, expected) =>
       send(
         target === null
@@ -78,7 +75,8 @@ export const create: Operation = async (compound, args, result) => {
     ),
   );
   const [file] = await Promise.all([
-    lookUp(compound, directory, name),
+    // Another client may have renamed or removed it by now.
+    done?.created ? entryOf(compound, directory, name, done.created) : lookUp(compound, directory, name),
     writeChangeInfo(compound, directory, result),
   ]);
   compound.current = { file };

@@ -1,0 +1,33 @@
+import type { Vfs } from "../../vfs/api.js";
+import { asPosix } from "../../vfs/as-posix.js";
+import { v1 } from "../../wire/index.js";
+import type { NodeCore } from "../core.js";
+import { entryInfo } from "../files/handles.js";
+import { type EffectOutcome, outcomeClassOf } from "./outcome.js";
+
+const { EFFECT_MKDIR, EFFECT_SYMLINK } = v1.EffectKind;
+
+/**
+ * A POSIX client knows files by their ids, and a new directory or symbolic link has no handle that could tell its id later. So it is
+ * described and indexed while the intent still keeps others from renaming or removing it.
+ */
+export async function withCreated(
+  core: NodeCore,
+  { posix, kind, share, path }: v1.IEffectRecord,
+  gated: Vfs,
+  outcome: EffectOutcome,
+): Promise<EffectOutcome> {
+  if (!posix || !path || (kind !== EFFECT_MKDIR && kind !== EFFECT_SYMLINK) || !core.has("describedOutcomes"))
+    return outcome;
+  const vfs = asPosix(gated);
+  try {
+    const stat = await vfs.stat(path);
+    if (stat === null) return outcome;
+    await core.directoryIndexOf(share ?? "").add(vfs, [{ path, stat }]);
+    return { ...outcome, created: entryInfo("", stat) };
+  } catch (error) {
+    // It was made, so no error may become its outcome.
+    if (outcomeClassOf(error) === "recorded") return outcome;
+    throw error;
+  }
+}
