@@ -1,3 +1,4 @@
+import { type ClockOffset, clockOffset, clockWarning } from "../wire/clock-offset.js";
 import { num } from "../wire/format.js";
 import type { v1 } from "../wire/index.js";
 import { type Response, type AskedCluster, askAllNodes, askAny, askOne, within } from "./ask.js";
@@ -96,8 +97,32 @@ function pauseOf({ pause, clusterTimeMs }: v1.INodeState) {
 /** A row for each endpoint and for each further node that the cluster knows. */
 export async function collectStatus(cluster: AskedCluster): Promise<StatusRow[]> {
   const asked = within(cluster, LOOK_MS);
-  const responses = await askAllNodes(asked, (address) => askOne(address, "GetStatus", {}, asked.timeoutMs));
-  return responses.map(rowOf).sort(byNode);
+  const clocks = new Map<string, ClockOffset>();
+  const responses = await askAllNodes(asked, async (address) => {
+    // This host's clock is only the common reference, and must not be set meanwhile.
+    const beforeMs = performance.now();
+    const state = await askOne(address, "GetStatus", {}, asked.timeoutMs);
+    if (state.wallMs) clocks.set(state.name ?? "", clockOffset(beforeMs, num(state.wallMs), performance.now()));
+    return state;
+  });
+  return responses
+    .map(rowOf)
+    .map((row) => ({ ...row, warnings: [...row.warnings, ...clockWarnings(row.node, clocks)] }))
+    .sort(byNode);
+}
+
+/** A node whose clock is too far from another's gets a warning, unless more nodes agree with it than with that one. */
+export function clockWarnings(node: string, clocks: ReadonlyMap<string, ClockOffset>): string[] {
+  const against = (name: string) => {
+    const own = clocks.get(name);
+    return [...clocks].flatMap(([other, its]) => {
+      const text = own && clockWarning(own, its, other);
+      return text ? [{ other, text }] : [];
+    });
+  };
+  const own = against(node);
+  const first = own.find(({ other }) => against(other).length <= own.length);
+  return first === undefined ? [] : [first.text];
 }
 
 /** In the order of names; what has none comes last. */

@@ -39,6 +39,9 @@ export async function startHttpServer(address: string, sources: HttpSources): Pr
   };
 }
 
+/** The host's clock in milliseconds of Unix time, for `check host`: `Date` has whole seconds. */
+export const CLOCK_HEADER = "holdfast-time";
+
 /** A running HTTP server. */
 export interface HttpServer {
   readonly port: number;
@@ -70,6 +73,7 @@ async function respond(
     case "/livez":
     case "/readyz": {
       const kind = url.pathname === "/livez" ? "live" : "ready";
+      response.setHeader(CLOCK_HEADER, Date.now());
       const report = await sources.health.run(kind, new Set(url.searchParams.getAll("exclude")));
       const lines = report.checks.map((each) => `[${each.ok ? "+" : "-"}]${each.name} ${each.text}\n`);
       const verdict = `${url.pathname.slice(1)} check ${report.ok ? "passed" : "failed"}\n`;

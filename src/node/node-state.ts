@@ -90,6 +90,7 @@ export function nodeState(view: NodeView): v1.INodeState {
     lastElectionCause: status.lastElectionCause,
     rssBytes: process.memoryUsage.rss(),
     clusterTimeMs: Math.round(replica.clusterTimeMs()),
+    wallMs: Date.now(),
     build,
     level: NEWEST_LEVEL,
     clusterLevel: clusterVersionOf(replica.state.cluster()),

@@ -4,9 +4,11 @@ import { lookup } from "node:dns/promises";
 import { createServer } from "node:net";
 import { dirname, join } from "node:path";
 import { parseAddress } from "../../wire/address.js";
+import { type ClockOffset, clockOffset, clockWarning } from "../../wire/clock-offset.js";
 import type { NodeConfig } from "../config.js";
 import { prepareDataDirectory } from "../data-directory.js";
 import { checkFence } from "../configured-fence.js";
+import { CLOCK_HEADER } from "../http-server.js";
 import { domainSettings } from "../open-users.js";
 import { checkDomain } from "./domain.js";
 import { checkShare, type Finding } from "./share.js";
@@ -17,7 +19,11 @@ const SYNC_BYTES = 4096;
 const SYNC_WARN_MS = 20;
 const SYNC_FAIL_MS = 500;
 const ASK_MS = 2_000;
-const CLOCK_WARN_MS = 5_000;
+/** The first request also connects, and any may be delayed. */
+const CLOCK_READINGS = 3;
+/** Older programs tell only the header `Date`, which has whole seconds and is cached for another. */
+const DATE_LAG_MS = 2_000;
+const OWN_CLOCK: ClockOffset = { leastMs: 0, mostMs: 0 };
 const FREE_MIN = 1024 ** 3;
 /** statfs magic numbers of network file systems: the data directory must be on a local disk. */
 const NETWORK: Readonly<Record<number, string>> = {
@@ -111,21 +117,27 @@ async function peer({ name, http }: NodeConfig["cluster"]["members"][number]): P
     return found(check, "fail", `${host} cannot be resolved: check DNS or /etc/hosts`);
   }
   try {
-    const began = Date.now();
-    const response = await fetch(`http://${http}/livez`, { signal: AbortSignal.timeout(ASK_MS) });
-    await response.arrayBuffer();
-    // The header has whole seconds.
-    const offMs = Date.parse(response.headers.get("date") ?? "") + 500 - (began + Date.now()) / 2;
-    if (Math.abs(offMs) > CLOCK_WARN_MS)
-      return found(
-        check,
-        "warn",
-        `its clock differs from this host's by ${Math.round(offMs / 1_000)} s: is time synchronized on both?`,
-      );
+    const warning = clockWarning(await clockAt(http), OWN_CLOCK, "this host");
+    if (warning !== null) return found(check, "warn", warning);
     return found(check, "ok", `responds at ${http}; the clocks agree`);
   } catch {
     return found(check, "ok", `does not respond at ${http}: expected if it is not running yet`);
   }
+}
+
+async function clockAt(http: string): Promise<ClockOffset> {
+  let [leastMs, mostMs] = [-Infinity, Infinity];
+  for (let i = 0; i < CLOCK_READINGS; i++) {
+    const beforeMs = Date.now();
+    const response = await fetch(`http://${http}/livez`, { signal: AbortSignal.timeout(ASK_MS) });
+    const [afterMs, exact] = [Date.now(), response.headers.get(CLOCK_HEADER)];
+    await response.arrayBuffer();
+    const itsMs = exact === null ? Date.parse(response.headers.get("date") ?? "") : Number(exact);
+    if (Number.isNaN(itsMs)) break;
+    const read = clockOffset(beforeMs, itsMs, afterMs, exact === null ? DATE_LAG_MS : undefined);
+    [leastMs, mostMs] = [Math.max(leastMs, read.leastMs), Math.min(mostMs, read.mostMs)];
+  }
+  return { leastMs, mostMs };
 }
 
 /** The owner of a file, by name, if this process is root and the owner is another user; else null. */
