@@ -102,7 +102,8 @@ export async function collectStatus(cluster: AskedCluster): Promise<StatusRow[]>
     // This host's clock is only the common reference, and must not be set meanwhile.
     const beforeMs = performance.now();
     const state = await askOne(address, "GetStatus", {}, asked.timeoutMs);
-    if (state.wallMs) clocks.set(state.name ?? "", clockOffset(beforeMs, num(state.wallMs), performance.now()));
+    if (state.wallMs)
+      clocks.set(state.name ?? "", clockOffset(beforeMs, num(state.wallMs), performance.now()));
     return state;
   });
   return responses

@@ -6,11 +6,14 @@ import { limits } from "../../src/wire/limits.js";
 const LIMIT_MS = limits.clockOffsetMsMax;
 
 /** A host whose clock is `aheadMs` ahead, and reads it after `thereMs`. The response takes `backMs`. */
-const asked = (aheadMs: number, thereMs = 0, backMs = 0) => clockOffset(0, thereMs + aheadMs, thereMs + backMs);
+const asked = (aheadMs: number, thereMs = 0, backMs = 0) =>
+  clockOffset(0, thereMs + aheadMs, thereMs + backMs);
 
 function warningsOf(...offsets: ReturnType<typeof asked>[]): string[] {
   const clocks = new Map(offsets.map((offset, i) => [`n${i + 1}`, offset]));
-  return [...clocks.keys()].flatMap((node) => clockWarnings(node, clocks).map((text) => `${node}: ${text.split(",")[0]}`));
+  return [...clocks.keys()].flatMap((node) =>
+    clockWarnings(node, clocks).map((text) => `${node}: ${text.split(",")[0]}`),
+  );
 }
 
 describe("the hosts' clocks in status", () => {

@@ -147,6 +147,8 @@ for (const features of [{}, { streams: true, followSymlinks: true }])
       });
       assert.deepEqual([await createdOf("d"), await createdOf("a/b/f")], [3000, 4000]);
       assert.equal((await one.stat("d")).fileId, done?.created?.fileId);
+      const makeDirectory = { share, path: "e", posix: { created: { ticks: 10_000 } } };
+      await one.refused(ErrorCode.INVALID_PARAMETER, { makeDirectory });
     });
 
     it("keeps mode and owner as labels, and never takes its own access away", async () => {

@@ -28,7 +28,10 @@ describe("a host whose clock is a second ahead", function () {
   it("gets a warning from status, and stays healthy", () =>
     until("status warns", WITHIN_MS, async () => {
       const { code, stdout, stderr } = await run(["status", "--endpoints", cluster.endpoints]);
-      assert.match(stdout + stderr, /^warning: n2: its clock is at least (\d+ ms|1\.0 s) ahead of that of n1, /m);
+      assert.match(
+        stdout + stderr,
+        /^warning: n2: its clock is at least (\d+ ms|1\.0 s) ahead of that of n1, /m,
+      );
       return code === 0;
     }));
 
@@ -37,7 +40,10 @@ describe("a host whose clock is a second ahead", function () {
       const { stdout } = await run(["check", "host", "--config", cluster.node("n1").config, "-o", "json"]);
       const items: Record<string, string>[] = JSON.parse(stdout).items;
       const { result, text } = items.find(({ check }) => check === "member n2") ?? {};
-      assert.match(`${result}: ${text}`, /^warn: its clock is at least (\d+ ms|1\.0 s) ahead of that of this host, /);
+      assert.match(
+        `${result}: ${text}`,
+        /^warn: its clock is at least (\d+ ms|1\.0 s) ahead of that of this host, /,
+      );
       return true;
     }));
 });

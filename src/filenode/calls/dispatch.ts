@@ -6,7 +6,7 @@ import { dropSession } from "../sessions/load-session.js";
 import { rejectWhileFrozen } from "../sessions/release.js";
 import { callForAttributes } from "./attribute-handle.js";
 import { apart, type Call, rejectWhileEnding, type Reply } from "./call.js";
-import { setInfoCall, spaceCall, statCall } from "./info.js";
+import { checkTime, setInfoCall, spaceCall, statCall } from "./info.js";
 import { fetchCall } from "./fetch.js";
 import { flushCall, readCall, writeCall } from "./io.js";
 import { listCall } from "./list.js";
@@ -47,6 +47,7 @@ async function runPosix(core: NodeCore, call: Call, request: v1.IFileRequest): P
   if (call.expected?.fileId) checkFileOfHandle(call, request);
   if (request.write || request.read) return run(core, call, request);
   const share = targetOf(call.session, call.channel, request)?.share ?? "";
+  checkTime((request.open ?? request.makeDirectory ?? request.setAttributes)?.posix?.created);
   const addChangeAttribute = core.changeAttributes.begin();
   const reply = await run(core, call, request);
   const one = (reply.stat ?? reply.open ?? reply.close)?.info;

@@ -4,7 +4,6 @@ import { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
 import type { Caller } from "../resolve.js";
 import { needFeature } from "./call.js";
-import { checkTime } from "./info.js";
 
 const MODE_BITS = 0o7777;
 /** For chown(2), no change. */
@@ -19,7 +18,6 @@ export function encodedChange(
 ): Uint8Array {
   const { mode = null, uid = null, gid = null, created = null } = posix ?? {};
   if (created !== null) needFeature(core, "posixCreationTimes", "creation times of POSIX sessions");
-  checkTime(created);
   if (mode !== null && mode > MODE_BITS)
     throw new HoldfastError(
       ErrorCode.INVALID_PARAMETER,
