@@ -147,8 +147,12 @@ export function viewOf(
   const away = session?.connected !== true;
   const file = `${handle.share}:/${handle.path}`;
   const who = named ? person : program || `session ${handle.sessionId}`;
+  const protocol = protocolOf(session);
+  const address = session?.clientAddress ?? "";
   const from = [
     named ? program.replace(WEBDAV_CLIENT, "") : "",
+    // The name of a host ends with its address, unless it was too long.
+    protocol === "gRPC" || program.includes(address) ? "" : address,
     away ? `disconnected${keptMs > 0 ? `, expires in ${Math.ceil(keptMs / 1000)} s` : ""}` : "",
   ]
     .filter((text) => text !== "")
@@ -160,7 +164,8 @@ export function viewOf(
     who,
     sid,
     from,
-    protocol: protocolOf(session),
+    address,
+    protocol,
     othersMay: shareModeText(handle.shareMode),
     lease: lease === undefined ? "" : leaseLevel(lease),
     locks: handle.locks.slice(0, LOCKS_SHOWN).map(lockText),

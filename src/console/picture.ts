@@ -164,6 +164,8 @@ export interface OpenFileView {
   /** Of a domain user; else empty. */
   readonly sid: string;
   readonly from: string;
+  /** From which its session was opened; empty if that was below cluster version 11. */
+  readonly address: string;
   readonly protocol: "SMB" | "NFS" | "WebDAV" | "gRPC";
   /** The share mode. */
   readonly othersMay: string;

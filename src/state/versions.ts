@@ -98,6 +98,8 @@ const FEATURES = {
   deletePendingParents: 11,
   /** The outcome of a file system operation that failed keeps its errno. */
   errnoOutcomes: 11,
+  /** A session records the address from which it was opened. */
+  clientAddresses: 11,
   /** An NFS export in a share definition may have `readOnly`. */
   readOnlyExports: 11,
   /** A share's definition can be dropped, and says which of its fields operators have set. */

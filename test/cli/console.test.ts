@@ -116,6 +116,29 @@ describe("the console's open files", () => {
     assert.equal(text(2n ** 63n, 2n ** 63n, false), "9223372036854775808–18446744073709551615 shared");
   });
 
+  it("show a client's address once, also where its name was cut", () => {
+    const clientAddress = "2001:db8::1";
+    const shown = (clientName: string) => {
+      const session = new v1.SessionRecord({
+        principal: "user:anna",
+        id: 2 ** 48,
+        posix: true,
+        clientName,
+        clientAddress,
+        connected: true,
+      });
+      const { from, address } = viewOf(
+        new v1.HandleRecord() as Decoded<v1.IHandleRecord>,
+        session as Decoded<v1.ISessionRecord>,
+        undefined,
+        0,
+      ).view;
+      return [from, address];
+    };
+    assert.deepEqual(shown("desk (2001:db8::1)"), ["desk (2001:db8::1)", clientAddress]);
+    assert.deepEqual(shown("desk (2001:"), ["desk (2001:, 2001:db8::1", clientAddress]);
+  });
+
   it("name a domain user as the SMB login did", () => {
     const shown = (principal: string, clientName: string) => {
       const { who, sid, from } = viewOf(

@@ -145,6 +145,7 @@ describe("the command line against a cluster", function () {
       [lock?.["offset"], lock?.["length"], lock?.["exclusive"]],
       ["10", String(2n ** 63n), true],
     );
+    for (const row of [await ownRow(), handle, lock]) assert.equal(row?.["address"], "127.0.0.1");
     const secret = JSON.stringify(await documentOf("sessions"));
     assert.ok(!/token/i.test(secret), "the resume token is the client's secret");
   });

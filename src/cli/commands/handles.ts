@@ -20,6 +20,7 @@ const HANDLE_COLUMNS: readonly Column<HandleRow>[] = [
   { title: "STATE", show: (row) => row.state },
   { title: "CLIENT", long: true, show: (row) => row.client },
   { title: "LOCKS", right: true, show: (row) => row.locks },
+  { title: "ADDRESS", wide: true, show: (row) => row.address },
   { title: "KIND", wide: true, show: (row) => row.kind },
   { title: "LEASE", wide: true, show: (row) => row.lease },
   { title: "LEFT", right: true, wide: true, show: (row) => figure(row.expiresInMs, duration) },
@@ -83,6 +84,7 @@ function handleRow(
     epoch: num(session?.epoch),
     session: String(handle.sessionId),
     client: session?.clientName ?? "",
+    address: session?.clientAddress ?? "",
     state: handleState(handle, session),
     kind: enumName(v1.HandleKind, handle.kind, ""),
     access: LETTERS.map(([bit, letter]) => ((granted & bit) === 0 ? "-" : letter)).join(""),
@@ -126,6 +128,7 @@ const LOCK_COLUMNS: readonly Column<LockRow>[] = [
   { title: "HANDLE", show: (row) => row.handle.slice(0, 12) },
   { title: "SESSION", right: true, wide: true, show: (row) => row.session },
   { title: "OWNER", wide: true, show: (row) => row.owner },
+  { title: "ADDRESS", wide: true, show: (row) => row.address },
   { title: "LOCK OWNER", wide: true, show: (row) => row.lockOwner ?? "" },
   { title: "FILE", text: true, show: (row) => row.file },
 ];
@@ -165,6 +168,7 @@ function lockRow(
     session: String(handle.sessionId),
     // Empty where the node that was asked does not say.
     client: holder?.clientName ?? "",
+    address: holder?.clientAddress ?? "",
     owner: holder?.owner ?? "",
   };
 }

@@ -18,6 +18,7 @@ const SESSION_COLUMNS: readonly Column<SessionRow>[] = [
   { title: "STATE", show: (row) => row.state },
   { title: "EXPIRES", right: true, show: (row) => figure(row.expiresInMs, duration) },
   { title: "HANDLES", right: true, show: (row) => row.handles },
+  { title: "ADDRESS", show: (row) => row.address },
   { title: "PROTOCOL", wide: true, show: (row) => row.protocol },
   { title: "PRINCIPAL", wide: true, show: (row) => row.principal },
   { title: "GUID", wide: true, show: (row) => row.clientGuid },
@@ -59,6 +60,7 @@ function sessionRow(session: Decoded<v1.ISessionRecord>, handles: number, now: n
   return {
     session: String(session.id),
     client: session.clientName,
+    address: session.clientAddress,
     clientGuid: hex(session.clientGuid),
     protocol: protocolOf(session),
     principal: session.principal,

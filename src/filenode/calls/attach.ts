@@ -36,6 +36,7 @@ export async function openSession(
     clientGuid: checkGuid(request.clientGuid, "client guid"),
     principal: peer.principal,
     clientName: (request.clientName ?? "").slice(0, limits.labelBytesMax / 4),
+    ...(core.has("clientAddresses") ? { clientAddress: peer.ingress?.address ?? peer.address } : {}),
     timeoutMs: request.timeoutMs ?? 0,
     node: core.node,
     nodeIncarnation: core.options.lease.incarnation,

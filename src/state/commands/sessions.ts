@@ -29,6 +29,7 @@ export function openSession(tx: Tx, command: Decoded<v1.IOpenSession>): v1.IComm
     guidProblem("resume token", command.resumeToken),
     labelProblem("principal", command.principal, true),
     labelProblem("client name", command.clientName, true),
+    labelProblem("client address", addressOf(tx, command), true),
     bytesProblem("login", Buffer.from(loginOf(tx, command)), limits.loginBytesMax),
   );
   if (problem !== null) return problem;
@@ -85,6 +86,10 @@ function loginOf(tx: Tx, command: Decoded<v1.IOpenSession>): string {
   return tx.has("sessionLogins") ? command.login : "";
 }
 
+function addressOf(tx: Tx, command: Decoded<v1.IOpenSession>): string {
+  return tx.has("clientAddresses") ? command.clientAddress : "";
+}
+
 function idProblem(tx: Tx, id: number): v1.ICommandResult | null {
   if (id === 0) return null;
   if (id < limits.proposedSessionIdMin)
@@ -101,6 +106,7 @@ function create(tx: Tx, command: Decoded<v1.IOpenSession>): SessionRow {
       clientGuid: command.clientGuid,
       principal: command.principal,
       clientName: command.clientName,
+      clientAddress: addressOf(tx, command),
       owner: command.node,
       ownerIncarnation: command.nodeIncarnation,
       epoch: 1,

@@ -50,6 +50,7 @@ function derive(tx: Tx, from: SessionRow, to: NodeRow): SessionRow {
       clientGuid: r.clientGuid,
       principal: r.principal,
       clientName: r.clientName,
+      clientAddress: r.clientAddress,
       owner: to.r.name,
       ownerIncarnation: to.r.incarnation,
       previousOwner: r.owner,
