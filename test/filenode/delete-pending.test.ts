@@ -131,6 +131,26 @@ describe("a directory does not become delete pending", () => {
   const notEmpty = ({ alice }: Scene, open: v1.IOpenReply) =>
     alice.refused(ErrorCode.DIRECTORY_NOT_EMPTY, marking(open), { request: alice.requestId() });
 
+  it("by a delete on close while it has entries, but once it has none", async () => {
+    const { n1, alice, bob, until } = await scene();
+    const deleteOnClose = async () =>
+      close(alice, await alice.openFile("d", { ...DELETING, deleteOnClose: true }));
+    const watching = await bob.openFile("d", WATCHING);
+    await n1.vfs.makeDirectory("d/entry");
+    await until(deleteOnClose());
+    await until(call(bob, { makeDirectory: { share, path } }));
+    for (const entry of [path, "d/entry"])
+      await until(call(bob, { remove: { share, path: entry, directory: true } }));
+    await until(deleteOnClose());
+    await bob.refused(
+      ErrorCode.DELETE_PENDING,
+      { makeDirectory: { share, path } },
+      { request: bob.requestId() },
+    );
+    await until(close(bob, watching));
+    assert.equal(await n1.vfs.stat("d"), null);
+  });
+
   it("while a name is being made in it", async () => {
     const at = await scene();
     const release = at.hold("before create");

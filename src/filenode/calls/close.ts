@@ -3,7 +3,7 @@ import { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
 import { perform, performEarly } from "../effects/runs.js";
 import { dropHandle, entryInfo } from "../files/handles.js";
-import { locate, type Located } from "../files/locate.js";
+import { hasEntries, locate, type Located } from "../files/locate.js";
 import type { OpenHandle, Seen } from "../sessions/sessions.js";
 import { isSole, modeOf } from "../commit/policy.js";
 import { baseName } from "../../vfs/paths.js";
@@ -103,11 +103,14 @@ async function closeOnce(
 ): Promise<Reply> {
   let info: v1.IFileInfo | null = null;
   let recent: Seen | null = null;
+  let notEmpty = false;
   if (handle !== undefined) {
     await handle.running.drained();
     const failure = await syncForClose(core, handle);
     if (failure !== null) return failClose(core, call, handle, failure);
     await recallHandles(core, call, handle);
+    if (handle.record.directory && handle.record.deleteOnCloseInitial && core.has("deletePendingParents"))
+      notEmpty = (await hasEntries(core, handle).catch(unlessLeaseLost)) ?? false;
     if (!request.briefly) {
       recent = recentStat(core, handle);
       info = await infoOf(statOfHandle(core, handle, recent));
@@ -121,6 +124,7 @@ async function closeOnce(
     handleId: request.handle?.persistent ?? null,
     closeResult: info === null ? null : v1.FileInfo.encode(info).finish(),
     unmodified: handle?.unmodified ?? false,
+    ...(notEmpty ? { notEmpty } : {}),
     ...(request.ifOpenSequence ? { ifOpenSequence: request.ifOpenSequence } : {}),
   };
   const mode = handle && !request.ifOpenSequence ? modeOf(core, "close", handle) : "await";

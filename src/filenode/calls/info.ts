@@ -18,7 +18,7 @@ import { allocate, setSparse } from "./sparse.js";
 import { blockAllWrites, withWriteBarrier } from "./barrier.js";
 import { descriptorFor, setSecurity } from "./security.js";
 import { setWriteTime } from "./write-time.js";
-import { atPath, mustLocate } from "../files/locate.js";
+import { atPath, hasEntries, mustLocate } from "../files/locate.js";
 import { type HandleCall, WRITES_DATA } from "../../access/table.js";
 import { mapGeneric } from "../../acl/rights.js";
 import type { VfsStat } from "../../vfs/api.js";
@@ -164,9 +164,7 @@ async function setDisposition(
   const revision = core.revision;
   const stat = (await statOfHandle(core, handle))?.stat ?? null;
   if (pending && stat !== null) await atPath(core, handle, (path) => checkDeletable(handle.vfs, path, stat));
-  const isEmpty = async () =>
-    !stat?.directory ||
-    (await atPath(core, handle, (path) => handle.vfs.list(path, "", 1))).names.length === 0;
+  const isEmpty = async () => !stat?.directory || !(await hasEntries(core, handle));
   const target = { fence: call.session.fence(), handleId: handle.record.id ?? null };
   const command = copyOf(target, {
     request: call.request,

@@ -95,6 +95,11 @@ export async function atPath<T>(
   throw renamedMeanwhile(handle.record);
 }
 
+/** Whether the directory of a handle lists anything. */
+export async function hasEntries(core: NodeCore, handle: OpenHandle): Promise<boolean> {
+  return (await atPath(core, handle, (path) => handle.vfs.list(path, "", 1))).names.length > 0;
+}
+
 const MISSES: ReadonlySet<ErrorCode> = new Set([...ABSENT, OPEN_FILE_REPLACED]);
 
 export function replaced(path: string): HoldfastError {

@@ -85,6 +85,7 @@ function closeOnce(
       retryAfterMs: 5,
     });
   if (command.forced) return closeForced(tx, handle, command.forced);
+  if (command.notEmpty && tx.has("deletePendingParents")) spareDirectory(tx, handle);
   const effect = close(tx, handle, "client", "closed by its client", command.unmodified);
   const closeResult = new Uint8Array(command.closeResult);
   if (closeResult.length > 0) handle.more().closeResult = closeResult;
@@ -92,6 +93,16 @@ function closeOnce(
   effect.r.request = command.request ? { ...command.request } : null;
   if (command.early) allowEarly(tx, effect);
   return { close: { perform: true, effect: { ...effect.r }, closeResult } };
+}
+
+/**
+ * A directory with entries does not become delete pending (MS-FSA 2.1.5.5): it would take no names while others have it open.
+ * Without them the removal is tried, so that the client hears why it fails.
+ */
+function spareDirectory(tx: Tx, handle: HandleRow): void {
+  const others = tx.store.handles.paths.at(handle.share, handle.path);
+  if (handle.directory && others.some((other) => other !== handle && other.holds))
+    handle.deleteInitial = false;
 }
 
 /** By its owner, which was asked to when nothing runs on it any more: the one that asked waits for that. */
