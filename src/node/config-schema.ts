@@ -106,7 +106,7 @@ export const configSchema = z.strictObject({
     .array(shareSchema)
     .default([])
     .describe(
-      "The directories that file nodes serve. The same on all nodes. A share that [`holdfast shares`](../operating/setting-up.md#shares) has changed or removed is stored in the cluster, and its entry here counts only for `path` and `adopt`.",
+      "The directories that file nodes serve. The same on all nodes. A share that [`holdfast shares`](../operating/shares.md) has changed or removed is stored in the cluster, and its entry here counts only for `path` and `adopt`.",
     ),
   shareRoots: z
     .array(z.string().min(1))
