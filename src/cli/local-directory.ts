@@ -1,5 +1,6 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join, relative } from "node:path";
+import { stringify } from "yaml";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { DEMO_PASSWORD_FILE, DEMO_USER, USERS_FILE } from "./demo-user.js";
 import { askHttp, localConfig, type LocalNode, type LocalShare } from "./local-cluster.js";
@@ -8,6 +9,8 @@ import { usageError } from "./usage-error.js";
 /** Beside the directories of the nodes: the ports under which they served first. */
 const BASE_PORT_FILE = "base-port";
 const SHARE = "share";
+/** Shares that are added while the cluster runs are below it. */
+const SHARE_ROOT = "shares";
 /** How many foreign files are named. */
 const NAMED = 3;
 
@@ -21,7 +24,7 @@ export function prepareDirectory(
   rejectOtherPorts(data, basePort);
   rejectStrangers(data, nodes);
   try {
-    mkdirSync(join(data, SHARE), { recursive: true });
+    for (const name of [SHARE, SHARE_ROOT]) mkdirSync(join(data, name), { recursive: true });
     // What a cluster writes for a trial has no place in a repository around it.
     if (!existsSync(join(data, ".gitignore"))) writeFileSync(join(data, ".gitignore"), "*\n");
     for (const node of nodes) {
@@ -34,7 +37,7 @@ export function prepareDirectory(
         join(data, USERS_FILE),
         DEMO_USER,
       );
-      writeFileSync(node.config, config);
+      writeFileSync(node.config, config + stringify({ shareRoots: [join(data, SHARE_ROOT)] }));
     }
   } catch (error) {
     throw new HoldfastError(
@@ -74,7 +77,13 @@ export function noteBasePort(data: string, basePort: number): void {
 /** Many projects have a directory `data` of their own, which is no place for ours. Hidden files, as `.gitkeep`, do not count. */
 function rejectStrangers(data: string, nodes: readonly LocalNode[]): void {
   if (!existsSync(data) || nodes.some((node) => existsSync(node.config))) return;
-  const ours = new Set([SHARE, USERS_FILE, DEMO_PASSWORD_FILE, ...nodes.map((node) => node.name)]);
+  const ours = new Set([
+    SHARE,
+    SHARE_ROOT,
+    USERS_FILE,
+    DEMO_PASSWORD_FILE,
+    ...nodes.map((node) => node.name),
+  ]);
   const strangers = readdirSync(data).filter((name) => !name.startsWith(".") && !ours.has(name));
   if (strangers.length === 0) return;
   const some = strangers.slice(0, NAMED).join(", ") + (strangers.length > NAMED ? ", ..." : "");

@@ -18,7 +18,7 @@ describe("the folder of holdfast up", () => {
 
   it("is made with a configuration for each node, out of sight of a repository around it", () => {
     prepare();
-    assert.deepEqual(readdirSync(data), [".gitignore", "n1", "n2", "n3", "share"]);
+    assert.deepEqual(readdirSync(data), [".gitignore", "n1", "n2", "n3", "share", "shares"]);
     assert.equal(readFileSync(join(data, ".gitignore"), "utf8"), "*\n");
     prepare();
   });
