@@ -89,6 +89,8 @@ export const RPCS: Readonly<Record<string, Rows>> = {
     ListShares: "operator",
     ChangeShare: "operator",
     ReadAudit: "operator",
+    ListDirectories: "operator",
+    CreateDirectory: "operator",
   },
   "grpc.health.v1.Health": { Check: "client", Watch: "client", List: "client" },
   "grpc.reflection.v1.ServerReflection": { ServerReflectionInfo: "client" },
@@ -458,9 +460,11 @@ export const CONSOLE_ROUTES = {
   "POST /plan": OF_PAGES,
   "POST /change": OF_PAGES,
   "GET /users": OF_PAGES,
+  "GET /dependents": OF_PAGES,
   // Not for a pass: it could set a password, which outlasts it.
   "POST /user": ["password"],
   "GET /shares": OF_PAGES,
+  "GET /directories": OF_PAGES,
   "GET /space": OF_PAGES,
   // Nor this: it could open a share to others.
   "POST /share": ["password"],

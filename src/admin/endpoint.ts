@@ -36,6 +36,8 @@ export interface AdminCalls {
   ChangeShare: [v1.IChangeShareRequest, Decoded<v1.IChangeShareReply>];
   ListSpace: [v1.IListSpaceRequest, Decoded<v1.IListSpaceReply>];
   ReadAudit: [v1.IReadAuditRequest, Decoded<v1.IReadAuditReply>];
+  ListDirectories: [v1.IListDirectoriesRequest, Decoded<v1.IListDirectoriesReply>];
+  CreateDirectory: [v1.ICreateDirectoryRequest, Decoded<v1.ICreateDirectoryReply>];
 }
 
 /** Those that are answered by a stream. */

@@ -31,13 +31,14 @@ export class NodeProcess {
   constructor(
     readonly node: LocalNode,
     say: (line: string) => void,
+    environment: NodeJS.ProcessEnv = {},
   ) {
     // A process group of its own: Ctrl-C in the terminal must reach the parent alone, which then stops its nodes in
     // order. Through the channel the node learns when the parent is gone without a word.
     this.child = spawn(process.execPath, [...NODE_FLAGS, bin, "node", "--config", node.config], {
       detached: true,
       stdio: ["ignore", "ignore", "pipe", "ipc"],
-      env: { ...NODE_ENVIRONMENT, ...process.env },
+      env: { ...NODE_ENVIRONMENT, ...process.env, ...environment },
     });
     this.child.stderr?.setEncoding("utf8");
     this.child.stderr?.on("data", (text: string) => {

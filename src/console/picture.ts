@@ -83,6 +83,8 @@ export interface ShareDefinition {
   readonly writers: readonly Named[] | null;
   /** Why it is not served; empty if it is. */
   readonly withheld: string;
+  /** It is in the configuration file, and the cluster's settings count in place of those. */
+  readonly overridesFile: boolean;
 }
 
 export interface SpaceView {
@@ -92,10 +94,27 @@ export interface SpaceView {
 }
 
 export interface ShareChange {
-  readonly action: "add" | "set" | "remove";
+  readonly action: "add" | "set" | "reset" | "remove";
   readonly name: string;
   /** A line for each field that changes, as `holdfast shares set --set` takes it. */
   readonly settings: string;
+  /** With "add": what is done if the directory does not exist. Otherwise the share is rejected. */
+  readonly ifMissing?: "create" | "";
+}
+
+/** The share roots, or the directories in one directory below them. */
+export interface DirectoriesView {
+  readonly directories: readonly DirectoryView[];
+  /** There are more. */
+  readonly truncated: boolean;
+  /** With the roots: what to do, if none has room for a share. */
+  readonly advice: string;
+}
+
+export interface DirectoryView {
+  readonly path: string;
+  /** The share that has it; empty if none has. */
+  readonly share: string;
 }
 
 export interface ShareChanged {
@@ -275,6 +294,8 @@ export interface Change {
 /** A user of SMB and WebDAV. */
 export interface UserView {
   readonly name: string;
+  /** As a share's `users` names the user. */
+  readonly principal: string;
   /** Whether the user has a password for SMB, and one for WebDAV and the console. */
   readonly smb: boolean;
   readonly password: boolean;

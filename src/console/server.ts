@@ -8,6 +8,7 @@ import type { Audit } from "../runtime/audit.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { rewordError } from "../wire/reword.js";
 import type { AskedCluster } from "../admin/ask.js";
+import { dependentsOf } from "../admin/shares.js";
 import { auditRequest, type Served } from "./audit.js";
 import { carryOut, plan } from "./changes.js";
 import { Collector, consolesOf } from "./collect.js";
@@ -17,7 +18,7 @@ import { OpenFiles } from "./open-files.js";
 import type { Change, Picture, ShareChange, UserChange } from "./picture.js";
 import { recentAudit } from "./recent-audit.js";
 import { type OpenSession, ShareFiles } from "./share-files.js";
-import { changeShare, listShares, listSpace } from "./shares.js";
+import { changeShare, listDirectories, listShares, listSpace } from "./shares.js";
 import { changeUser, listUsers } from "./users.js";
 
 /** From one look at the cluster to the next while a page is open. */
@@ -36,6 +37,8 @@ const SCRIPTS = [
   "open",
   "shares",
   "share-form",
+  "share-lists",
+  "share-directory",
   "mount-commands",
   "files",
   "file-details",
@@ -191,6 +194,10 @@ export class ConsoleServer {
       }
       case "GET /users":
         return json(response, await listUsers(context));
+      case "GET /dependents":
+        return json(response, {
+          dependents: await dependentsOf(context, url.searchParams.get("user") ?? ""),
+        });
       case "POST /user": {
         const change = (await fieldsOf(request, ["action", "name", "value"])) as UserChange;
         // The value may be a password.
@@ -199,11 +206,17 @@ export class ConsoleServer {
       }
       case "GET /shares":
         return json(response, await listShares(context, files.names));
+      case "GET /directories":
+        return json(response, await listDirectories(context, url.searchParams.get("in") ?? ""));
       case "GET /space":
         return json(response, await listSpace(context));
       case "POST /share": {
         // A list of users that is cut short would be another list.
-        const change = (await fieldsOf(request, ["action", "name", "settings"], Infinity)) as ShareChange;
+        const change = (await fieldsOf(
+          request,
+          ["action", "name", "settings", "ifMissing"],
+          Infinity,
+        )) as ShareChange;
         served.details = { kind: `share ${change.action}`, target: change.name, settings: change.settings };
         return json(response, await changeShare(context, change));
       }

@@ -1,9 +1,10 @@
-import { type AskedCluster, askAny, askEach, within } from "../admin/ask.js";
-import { applyShareChange, settingOf } from "../admin/shares.js";
+import { type AskedCluster, askAny, askEach, askInTurn, within } from "../admin/ask.js";
+import { applyShareChange, settingOf, shareValue } from "../admin/shares.js";
 import type { StatusRow } from "../admin/status.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { Names } from "./names.js";
 import type {
+  DirectoriesView,
   MountView,
   ShareChange,
   ShareChanged,
@@ -12,6 +13,7 @@ import type {
   ShareWarning,
   SpaceView,
 } from "./picture.js";
+import { inFormWords, isMissing, LABELS, OTHER_SETTINGS } from "./share-errors.js";
 
 /** Nodes respond within a second, also when their storage hangs. */
 const SPACE_MS = 3_000;
@@ -51,7 +53,7 @@ function warningsOf(rows: readonly Row[], share: string): ShareWarning[] {
     const ofMount = shares.find(({ name }) => name === share)?.problem ?? "";
     for (const line of [...errors, ...warnings]) {
       const rest = line.startsWith(prefix) ? line.slice(prefix.length) : "";
-      if (!/^(: | has no )/.test(rest)) continue;
+      if (!/^(:| has) /.test(rest)) continue;
       const text = rest.startsWith(":") ? rest.slice(2) : `it${rest}`;
       if (!ofMount.includes(text))
         nodesByText.set(text, (nodesByText.get(text) ?? new Set<string>()).add(node));
@@ -73,9 +75,10 @@ function mountView({ node, error, shares }: Row, share: string): MountView[] {
 
 export async function listShares(cluster: AskedCluster, names: Names): Promise<ShareDefinition[]> {
   const { shares } = await askAny(cluster, "ListShares", { stale: false });
-  const parsed = shares.map(({ name, settings, withheld }) => ({
+  const parsed = shares.map(({ name, settings, withheld, inFile, inCluster }) => ({
     name,
     withheld,
+    overridesFile: inFile && inCluster,
     settings: JSON.parse(settings) as { users?: string[]; writers?: string[] },
   }));
   const nameOf = await names.of(
@@ -86,6 +89,12 @@ export async function listShares(cluster: AskedCluster, names: Names): Promise<S
     users: share.settings.users?.map(nameOf) ?? null,
     writers: share.settings.writers?.map(nameOf) ?? null,
   }));
+}
+
+/** The share roots if `path` is empty. */
+export async function listDirectories(cluster: AskedCluster, path: string): Promise<DirectoriesView> {
+  const { directories, truncated, advice } = await askAny(cluster, "ListDirectories", { path });
+  return { directories: directories.map(({ path, share }) => ({ path, share })), truncated, advice };
 }
 
 /** All nodes are asked: the mount of one may hang. */
@@ -102,19 +111,41 @@ export async function listSpace(cluster: AskedCluster): Promise<SpaceView[]> {
 /** Does what `holdfast shares` does. */
 export async function changeShare(
   cluster: AskedCluster,
-  { action, name, settings }: ShareChange,
+  { action, name, settings, ifMissing }: ShareChange,
 ): Promise<ShareChanged> {
-  const fields = settings.split("\n").flatMap((line) => {
-    if (line.trim() === "") return [];
-    const setting = settingOf(line.trim());
-    if (setting !== null) return [setting];
+  const fields = Object.fromEntries(
+    settings.split("\n").flatMap((line) => (line.trim() === "" ? [] : [fieldOf(line.trim())])),
+  );
+  const warnings: string[] = [];
+  const change = { action, name, settings: fields, labels: LABELS };
+  const apply = () => applyShareChange(cluster, change, (each) => warnings.push(each), SERVED_WITHIN_MS);
+  // The nodes look for the directory after they have checked the settings, so a rejected form leaves none behind.
+  const createAndApply = async (error: unknown) => {
+    if (action !== "add" || ifMissing !== "create" || !isMissing(error)) throw error;
+    const path = typeof fields["path"] === "string" ? fields["path"] : name.normalize("NFC");
+    await askInTurn(cluster, "CreateDirectory", { path, acls: fields["acls"] === true });
+    return apply();
+  };
+  try {
+    const lagging = await apply().catch(createAndApply);
+    if (lagging.length > 0) warnings.push(`not in effect yet at ${lagging.join(", ")}`);
+    return { warnings };
+  } catch (error) {
+    throw inFormWords(error, fields);
+  }
+}
+
+function fieldOf(line: string): [string, unknown] {
+  const [, field = "", value] = /^(\w+)=(.*)$/s.exec(line) ?? [];
+  if (Object.hasOwn(LABELS, field)) return [field, shareValue(field, value, LABELS[field])];
+  try {
+    const setting = settingOf(line);
+    if (setting !== null) return setting;
     throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, `${line} is not FIELD=VALUE`, {
       next: "write for example leases=read",
     });
-  });
-  const warnings: string[] = [];
-  const change = { action, name, settings: Object.fromEntries(fields) };
-  const lagging = await applyShareChange(cluster, change, (each) => warnings.push(each), SERVED_WITHIN_MS);
-  if (lagging.length > 0) warnings.push(`not in effect yet at ${lagging.join(", ")}`);
-  return { warnings };
+  } catch (error) {
+    const { code, message, extras } = HoldfastError.from(error);
+    throw new HoldfastError(code, `${OTHER_SETTINGS}: ${message}`, extras);
+  }
 }

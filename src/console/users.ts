@@ -12,8 +12,8 @@ import type { UserChange, UserChanged, UserView } from "./picture.js";
 export async function listUsers(cluster: AskedCluster): Promise<UserView[]> {
   const views: UserView[] = [];
   for await (const { users } of pages(cluster, "ListUsers", { stale: false }))
-    for (const { name, smb, password, tokens, groups, inCluster, inFile } of users)
-      views.push({ name, smb, password, tokens, groups, inCluster, inFile });
+    for (const { name, principal, smb, password, tokens, groups, inCluster, inFile } of users)
+      views.push({ name, principal, smb, password, tokens, groups, inCluster, inFile });
   return views;
 }
 

@@ -27,6 +27,7 @@ import { tellOwnAddress } from "./own-address.js";
 import { startRoles } from "./start-roles.js";
 import { followReplacements } from "./replacement.js";
 import { Rights } from "./rights.js";
+import { directoryHandlers } from "./shares/share-directories.js";
 import { shareHandlers } from "./shares/shares-admin.js";
 import { startReplica } from "./start-replica.js";
 import { describeMetrics, metricsText } from "./telemetry.js";
@@ -263,6 +264,7 @@ async function assemble(
   const handlers = {
     ...adminHandlers(admin),
     ...shareHandlers({ ...admin, config, rights }),
+    ...directoryHandlers({ ...admin, config, rights }),
     ...userHandlers({ ...admin, users, unguarded }),
   };
   grpc.add({ name: "Admin", definition: services.Admin, handlers });

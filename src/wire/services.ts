@@ -106,5 +106,7 @@ export const services = {
     ChangeShare: [v1.ChangeShareRequest, v1.ChangeShareReply],
     ListSpace: [v1.ListSpaceRequest, v1.ListSpaceReply],
     ReadAudit: [v1.ReadAuditRequest, v1.ReadAuditReply],
+    ListDirectories: [v1.ListDirectoriesRequest, v1.ListDirectoriesReply],
+    CreateDirectory: [v1.CreateDirectoryRequest, v1.CreateDirectoryReply],
   }),
 } as const;

@@ -112,10 +112,10 @@ describe("a user's own directory", function () {
     }
   });
 
-  async function download(host: string, path: string): Promise<string> {
+  async function download(host: string, path: string, offset = 300): Promise<string> {
     const password = readFileSync(at("state", "first-password"), "utf8").trim();
     const ca = readFileSync(at("state", "certs", "ca.crt"));
-    const request = get(`https://${host}:${Number(base) + 300}/${path}`, {
+    const request = get(`https://${host}:${Number(base) + offset}/${path}`, {
       ca,
       auth: `admin:${password}`,
       agent: false,
@@ -147,6 +147,9 @@ describe("a user's own directory", function () {
     assert.match(second.output, /the address is now 127.0.0.3; it was 127.0.0.2/);
     assert.equal(await download("127.0.0.3", "photos/old.txt"), "was here before");
     assert.equal(await download("127.0.0.3", "music/song.txt"), "la");
+    const { advice } = JSON.parse(await download("127.0.0.3", "directories", 400)) as { advice: string };
+    assert.match(advice, /holdfast serve DIRECTORY --data .*state$/);
+    assert.ok(second.output.includes(advice));
     assert.match(readFileSync(at("state", "n1", "node.yaml"), "utf8"), /# mine\n/);
   });
 

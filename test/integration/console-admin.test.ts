@@ -4,20 +4,27 @@ import {
   appendFileSync,
   existsSync,
   mkdirSync,
+  mkdtempSync,
+  readdirSync,
   readFileSync,
   rmSync,
+  statSync,
   symlinkSync,
   utimesSync,
   writeFileSync,
 } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Browser, Page } from "playwright-core";
 import { demoPassword, USERS_FILE } from "../../src/cli/demo-user.js";
-import { localConfig } from "../../src/cli/local-cluster.js";
+import { isFree } from "../../src/cli/free-port.js";
+import { CONSOLE_OFFSET, localConfig, localNodes, NFS_OFFSET } from "../../src/cli/local-cluster.js";
 import { connect } from "../../src/client/index.js";
 import { LeaseBit } from "../../src/wire/lease-state.js";
+import { NfsTalker, overTcp } from "../protocols/nfs/client.js";
+import * as ops from "../protocols/nfs/operations.js";
 import { sambaConfig } from "../protocols/smb/samba.js";
-import { ended, freePorts, TestCluster, until } from "./cluster.js";
+import { bin, ended, freePorts, TestCluster, until } from "./cluster.js";
 
 const CHROMIUM = process.env["CHROMIUM"] ?? "/usr/bin/chromium";
 const WITHIN_MS = 60_000;
@@ -31,25 +38,86 @@ const basic = (user: string, secret: string) => ({
   authorization: `Basic ${Buffer.from(`${user}:${secret}`).toString("base64")}`,
 });
 
+let browser: Browser;
+let page: Page;
+const faults: string[] = [];
+
+/** False if a program is missing. */
+async function launch(): Promise<boolean> {
+  const playwright = await import("playwright-core").catch(() => null);
+  if (playwright === null || !existsSync(CHROMIUM) || spawnSync("smbclient", ["--version"]).status !== 0) {
+    process.stdout.write(`\nSKIPPED: the console's shares and users: they need smbclient and ${CHROMIUM}\n`);
+    return false;
+  }
+  browser = await playwright.chromium.launch({
+    executablePath: CHROMIUM,
+    args: ["--disable-gpu", "--disable-background-networking", "--disable-component-update"],
+  });
+  return true;
+}
+
+async function signIn(password: string): Promise<void> {
+  page = await browser.newPage({ httpCredentials: { username: "demo", password } });
+  page.setDefaultTimeout(WITHIN_MS);
+  page.on("pageerror", (error) => faults.push(String(error)));
+}
+
+const row = (text: string | RegExp) => page.locator("tbody tr", { hasText: text });
+const command = (client: string) => page.locator(`dt:text-is("${client}") + dd`).innerText();
+
+const dialog = () => page.getByRole("dialog");
+const press = (name: string) => dialog().getByRole("button", { name, exact: true }).click();
+const field = (label: string | RegExp) => dialog().getByRole("textbox", { name: label, exact: true });
+const rejection = () => dialog().locator("[role=alert]:not(:empty)").innerText();
+/** A node that was slow to respond leaves a warning. */
+const untilChanged = async () => {
+  await dialog().locator("form:has([role=alert]:empty)").waitFor({ state: "hidden" });
+  assert.deepEqual(await dialog().getByRole("alert").allInnerTexts(), []);
+  if (await dialog().isVisible()) await press("Close");
+};
+/** PICTURES=directory keeps screenshots. */
+async function fitsEveryWidth(name: string): Promise<void> {
+  for (const width of [390, 1100]) {
+    await page.setViewportSize({ width, height: 860 });
+    assert.equal(await page.evaluate("document.documentElement.scrollWidth - innerWidth"), 0, name);
+    assert.equal(
+      await dialog().evaluateAll((all) => all.some((each) => each.scrollWidth > each.clientWidth)),
+      false,
+      name,
+    );
+    const directory = process.env["PICTURES"];
+    if (directory !== undefined)
+      await page.screenshot({ path: join(directory, `${name}-${width}.png`), fullPage: true });
+  }
+}
+
+const group = (name: string) => dialog().getByRole("group", { name, exact: true });
+
+async function chooseAccount(list: string, label: string): Promise<void> {
+  await group(list).getByRole("button", { name: /^Add/ }).click();
+  await group(list).getByRole("combobox").last().selectOption({ label });
+}
+
+async function typeAccount(list: string, text: string): Promise<void> {
+  await chooseAccount(list, "Of a domain, or another…");
+  await group(list).getByRole("textbox").last().fill(text);
+}
+
+async function addExport(network: string, account: string): Promise<void> {
+  await chooseAccount("NFS exports", account);
+  await group("NFS exports").getByRole("textbox").last().fill(network);
+}
+
 describe("the console's pages for administrators", function () {
   this.timeout(240_000);
   let cluster: TestCluster;
-  let browser: Browser;
-  let page: Page;
   let origin: string;
   let webdav: string;
   let password: string;
-  const faults: string[] = [];
   const root = () => join(cluster.folder, "storage");
 
   before(async function () {
-    const playwright = await import("playwright-core").catch(() => null);
-    if (playwright === null || !existsSync(CHROMIUM) || spawnSync("smbclient", ["--version"]).status !== 0) {
-      process.stdout.write(
-        `\nSKIPPED: the console's shares and users: they need smbclient and ${CHROMIUM}\n`,
-      );
-      return this.skip();
-    }
+    if (!(await launch())) return this.skip();
     cluster = await TestCluster.create();
     password = (await demoPassword(cluster.folder)) ?? "";
     const addresses = (await freePorts(12)).map((port) => `127.0.0.1:${port}`);
@@ -70,7 +138,7 @@ describe("the console's pages for administrators", function () {
       if (i === 2) more.push(`domain: { name: OFFICE, keytab: ${join(node.data, "absent.keytab")} }`);
       writeFileSync(node.config, `${config}${virtualIp}${more.join("\n")}\n`);
     });
-    mkdirSync(join(root(), "plans"), { recursive: true });
+    mkdirSync(join(root(), "plans"), { recursive: true, mode: 0o700 });
     writeFileSync(join(root(), "plans", "budget.txt"), "today");
     for (const [day, content] of [
       ["01", "first"],
@@ -85,13 +153,7 @@ describe("the console's pages for administrators", function () {
     origin = `http://${addresses[0]}`;
     webdav = `http://${addresses[2]}/demo`;
     cluster.startAll();
-    browser = await playwright.chromium.launch({
-      executablePath: CHROMIUM,
-      args: ["--disable-gpu", "--disable-background-networking", "--disable-component-update"],
-    });
-    page = await browser.newPage({ httpCredentials: { username: "demo", password } });
-    page.setDefaultTimeout(WITHIN_MS);
-    page.on("pageerror", (error) => faults.push(String(error)));
+    await signIn(password);
     await cluster.untilReady();
   });
   afterEach(() => assert.deepEqual(faults, []));
@@ -100,34 +162,10 @@ describe("the console's pages for administrators", function () {
     await cluster?.destroy();
   });
 
-  const row = (text: string | RegExp) => page.locator("tbody tr", { hasText: text });
-  const command = (client: string) => page.locator(`dt:text-is("${client}") + dd`).innerText();
-
-  const dialog = () => page.getByRole("dialog");
-  const press = (name: string) => dialog().getByRole("button", { name, exact: true }).click();
-  const field = (label: string | RegExp) => dialog().getByRole("textbox", { name: label, exact: true });
-  const rejection = () => dialog().locator("[role=alert]:not(:empty)").innerText();
-  /** A node that was slow to respond leaves a warning. */
-  const untilChanged = async () => {
-    await dialog().locator("form:has([role=alert]:empty)").waitFor({ state: "hidden" });
-    assert.deepEqual(await dialog().getByRole("alert").allInnerTexts(), []);
-    if (await dialog().isVisible()) await press("Close");
-  };
   const settingsOf = async (share: string) =>
     (await cluster.items<{ name: string; settings: Record<string, unknown> }>("shares")).find(
       ({ name }) => name === share,
     )?.settings;
-
-  /** PICTURES=directory keeps screenshots. */
-  async function fitsEveryWidth(name: string): Promise<void> {
-    for (const width of [390, 1100]) {
-      await page.setViewportSize({ width, height: 860 });
-      assert.equal(await page.evaluate("document.documentElement.scrollWidth - innerWidth"), 0, name);
-      const directory = process.env["PICTURES"];
-      if (directory !== undefined)
-        await page.screenshot({ path: join(directory, `${name}-${width}.png`), fullPage: true });
-    }
-  }
 
   it("marks the holders of the virtual IP, and warns of several", async () => {
     await page.goto(origin);
@@ -247,21 +285,23 @@ describe("the console's pages for administrators", function () {
     await page.getByRole("button", { name: "Add share" }).click();
     await field("Name").fill(SHARE);
     await field(/^Directory/).fill("<b>absent");
-    await field("Users").fill("user:demo, sid:S-1-5-32-544");
-    await field("NFS exports").fill("127.0.0.0/8=user:demo");
+    await dialog().getByLabel("Create the directory").uncheck();
+    await chooseAccount("Users", "demo");
+    await typeAccount("Users", "sid:S-1-5-32-544");
+    await addExport("127.0.0.0/8", "demo");
     await dialog().getByLabel("Windows ACLs").check();
     await field(/^Other settings/).fill("offlineFiles");
     await press("Add");
-    assert.match(await rejection(), /offlineFiles is not FIELD=VALUE/);
+    assert.match(await rejection(), /^Other settings: offlineFiles is not FIELD=VALUE/);
     await field(/^Other settings/).fill(`offlineFiles=manual\nsnapshots=${join(root(), "snapshots")}`);
     await press("Add");
-    assert.match(await rejection(), /<b>absent at n\d: ENOENT/);
+    assert.match(await rejection(), /^Directory: .*<b>absent at n\d: ENOENT/);
     await fitsEveryWidth("share-form");
     await field(/^Directory/).fill("plans");
     await press("Add");
     await untilChanged();
     await row(SHARE)
-      .filter({ hasText: /healthy.*B of .*B.*demo, .*ACLsNFS/ })
+      .filter({ hasText: /healthy.*B of .*B.*demo, .*ACLsNFS to 127.0.0.0\/8 as demo/ })
       .waitFor();
     assert.equal((await settingsOf(SHARE))?.["path"], join(root(), "plans"));
   });
@@ -271,12 +311,15 @@ describe("the console's pages for administrators", function () {
     assert.equal((await cluster.cli("shares", "set", SHARE, "--networks", "127.0.0.0/8")).code, 0);
     const { offlineFiles, ...before } = (await settingsOf(SHARE)) ?? {};
     assert.equal(offlineFiles, "manual");
-    await field("Writers").fill("demo");
+    await typeAccount("Writers", "user:ben");
     await press("Save");
-    assert.match(await rejection(), /demo is among its writers, but not among its users/);
+    assert.match(await rejection(), /^Writers: user:ben is among its writers, but not among its users/);
     // Longer than the console's other fields may be.
     const writers = ["user:demo", ...Array.from({ length: 50 }, (_, i) => `sid:S-1-5-21-1-2-3-${1000 + i}`)];
-    for (const list of ["Users", "Writers"]) await field(list).fill(writers.join(","));
+    await group("Users").getByRole("button", { name: "Remove this row" }).last().click();
+    await group("Users").getByRole("button", { name: "Remove this row" }).click();
+    await typeAccount("Users", writers.join(","));
+    await group("Writers").getByRole("textbox").fill(writers.join(","));
     await field(/^Other settings/).fill(`snapshots=${join(root(), "snapshots")}`);
     await press("Save");
     await untilChanged();
@@ -400,5 +443,185 @@ describe("the console's pages for administrators", function () {
       .getByRole("img", { name: /% used$/ })
       .waitFor();
     await fitsEveryWidth("shares-failed");
+  });
+});
+
+describe("a share's whole life in the console of up --nfs", function () {
+  this.timeout(240_000);
+  let directory: string;
+  let base: number;
+  let stop: (() => Promise<unknown>) | undefined;
+  let nfs: NfsTalker | undefined;
+  const root = (...names: string[]) => join(directory, "data", "shares", ...names);
+
+  before(async function () {
+    if (!(await launch())) return this.skip();
+    directory = mkdtempSync(join(tmpdir(), "holdfast-it-"));
+    base = await until("the ports are free", WITHIN_MS, async () => {
+      const [first = 0] = await freePorts(1);
+      const addresses = localNodes(directory, first, 3, true).flatMap((node) => [
+        node.grpc,
+        node.http,
+        node.smb,
+        node.dav,
+        node.console,
+        node.nfs,
+      ]);
+      const free = await Promise.all(addresses.map((address) => isFree(Number(address?.split(":")[1]))));
+      return free.every(Boolean) ? first : null;
+    });
+    const up = spawn(process.execPath, [bin, "up", "--nfs", "--base-port", String(base)], { cwd: directory });
+    const end = ended(up);
+    stop = () => {
+      up.kill("SIGTERM");
+      return end;
+    };
+    let said = "";
+    up.stdout.on("data", (text: string) => (said += text));
+    await until("up says what to try", 120_000, () => said.includes("Ctrl-C") || up.exitCode !== null);
+    if (up.exitCode !== null) assert.fail((await end).stderr);
+    await signIn(/User demo, password (\S+)/.exec(said)?.[1] ?? "");
+    await page.goto(`http://127.0.0.1:${base + CONSOLE_OFFSET}/`);
+  });
+  afterEach(() => assert.deepEqual(faults, []));
+  after(async () => {
+    await nfs?.disconnect();
+    await browser?.close();
+    await stop?.();
+    if (directory !== undefined) rmSync(directory, { recursive: true, force: true });
+  });
+
+  const turnTo = (name: string) => page.getByRole("link", { name, exact: true }).click();
+  const change = () => row("plans").getByRole("button", { name: "Change…", disabled: false }).click();
+  const untilHealthy = (share: string) => row(share).getByText("healthy").waitFor();
+  const mount = async () => {
+    await nfs?.disconnect();
+    nfs = new NfsTalker(() => overTcp(base + NFS_OFFSET), "host", (nfs?.boot ?? 0) + 1);
+    return nfs.mount("plans");
+  };
+
+  it("begins with a name, for which it creates a directory; a rejected form names its field, and creates none", async () => {
+    await turnTo("Users");
+    await page.getByRole("button", { name: "Add user" }).click();
+    for (const [i, value] of ["k8s", PASSWORD, PASSWORD].entries())
+      await dialog().locator("input").nth(i).fill(value);
+    await press("Add");
+    await row("k8s").waitFor();
+
+    await turnTo("Shares");
+    await page.getByRole("button", { name: "Add share" }).click();
+    await dialog().getByText(`Share root ${root()}`).waitFor();
+    await dialog().getByText("every user at those addresses gets the account's rights").waitFor();
+    await fitsEveryWidth("up-new-form");
+    const rejected = async (why: RegExp) => {
+      await press("Add");
+      assert.match(await rejection(), why);
+    };
+    await field("Name").fill("Demo");
+    await rejected(/^Name: share demo exists already/);
+    await field("Name").fill("plans?");
+    await rejected(/^Name\b.*80 characters/);
+    await field("Name").fill("plans");
+    await field("Directory").fill("../n1/plans");
+    await rejected(/^Directory: .* is not below shareRoots/);
+    await field("Directory").fill("");
+    await addExport("client.example", "k8s");
+    await rejected(/^NFS exports: "client.example" is not a network/);
+    assert.match(await dialog().locator(".rejected").innerText(), /^NFS exports/);
+    await fitsEveryWidth("up-rejected");
+    await field("Network").fill(" 127.0.0.0/255.0.0.0 ");
+    await field(/^Other settings/).fill("leases=some");
+    await rejected(/^Other settings: leases/);
+    assert.deepEqual(readdirSync(root()), []);
+    await field(/^Other settings/).fill("");
+    await press("Add");
+    await untilChanged();
+    await untilHealthy("plans");
+    await row("plans").getByText("NFS to 127.0.0.0/8 as k8s").waitFor();
+    await (await mount()).mkdir("from NFS");
+    assert.ok(existsSync(root("plans", "from NFS")));
+  });
+
+  it("offers the directories below the root, and closes a new one with ACLs to local users", async () => {
+    mkdirSync(root("teams", "sales"), { recursive: true });
+    await page.getByRole("button", { name: "Add share" }).click();
+    await dialog()
+      .getByRole("button", { name: /^plans ?shared$/, disabled: true })
+      .waitFor();
+    await fitsEveryWidth("up-directories");
+    await press("teams");
+    await press("sales");
+    assert.deepEqual(
+      [await field("Name").inputValue(), await field("Directory").inputValue()],
+      ["sales", root("teams", "sales")],
+    );
+    await field("Directory").fill(root("teams", "sales", "2027"));
+    await dialog().getByLabel("Windows ACLs").check();
+    await press("Add");
+    await untilChanged();
+    await untilHealthy("sales");
+    assert.equal(statSync(root("teams", "sales", "2027")).mode & 0o777, 0o700);
+  });
+
+  it("warns of an export that serves nobody, and makes one read-only", async () => {
+    await change();
+    await chooseAccount("Users", "demo");
+    await press("Save");
+    await untilChanged();
+    await row("plans")
+      .getByText(/serves nobody: user:k8s is not among/)
+      .waitFor();
+    assert.equal(await row("plans").getByText("healthy").count(), 0);
+    await fitsEveryWidth("up-warning");
+
+    await change();
+    await chooseAccount("Users", "k8s");
+    await dialog().getByLabel("Read-only").check();
+    await press("Add network");
+    await group("Networks").getByRole("textbox").fill("127.0.0.0/8");
+    await dialog().getByLabel("Require encryption").check();
+    await press("Save");
+    assert.match(await rejection(), /^NFS exports cannot be used with encrypt/);
+    await dialog().getByLabel("Require encryption").uncheck();
+    await fitsEveryWidth("up-change");
+    await press("Save");
+    await untilChanged();
+    await untilHealthy("plans");
+    const client = await mount();
+    await client.lookUp("from NFS");
+    assert.equal(await client.statusOn(client.root, ops.mkdir("more")), "ROFS");
+  });
+
+  it("names what depends on a user before it removes the user", async () => {
+    await turnTo("Users");
+    await row("k8s").getByRole("button", { name: "Remove k8s" }).click();
+    await dialog().getByText("share plans: NFS clients in 127.0.0.0/8 act as k8s").waitFor();
+    await dialog().getByText("share plans: k8s is among its users").waitFor();
+    await fitsEveryWidth("up-remove-user");
+    await press("Cancel");
+  });
+
+  it("gives a share of the configuration file back to it", async () => {
+    await turnTo("Shares");
+    const demo = page.locator('tr[data-key="demo"]');
+    await demo.getByRole("button", { name: "Change…", disabled: false }).click();
+    await press("Remove this row");
+    await press("Save");
+    await untilChanged();
+    await demo.getByText("defaults").waitFor();
+    await fitsEveryWidth("up-overridden");
+    await demo.getByRole("button", { name: "Reset to the file…" }).click();
+    await press("Reset");
+    await untilChanged();
+    await demo.getByText("NFS to 127.0.0.0/8 as demo").waitFor();
+  });
+
+  it("removes the share, and leaves its files", async () => {
+    await row("plans").getByRole("button", { name: "Remove…" }).click();
+    await press("Remove");
+    await untilChanged();
+    await row("plans").waitFor({ state: "detached" });
+    await assert.rejects(mount(), /NOENT/);
+    assert.ok(existsSync(root("plans", "from NFS")));
   });
 });

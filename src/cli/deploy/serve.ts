@@ -7,6 +7,7 @@ import type { Document } from "yaml";
 import { hashPassword, ntHash } from "../../auth/users/passwords.js";
 import { checkConfig, type NodeConfig } from "../../node/config.js";
 import { ownersOf } from "../../node/preflight/directory.js";
+import { SERVE_DATA, serveAdvice } from "../../node/shares/serve-advice.js";
 import { readYamlDocument } from "../../node/yaml-file.js";
 import { isUnspecified, parseAddress } from "../../wire/address.js";
 import { userStore } from "../commands/users-store.js";
@@ -47,7 +48,7 @@ export async function serve(context: CliContext, word: string, options: ServeOpt
   const node = { ...config.member, data, config: file };
 
   const watchdog = await attachWatchdog(context, node);
-  const running = new NodeProcess(node, (line) => context.say(line));
+  const running = new NodeProcess(node, (line) => context.say(line), { [SERVE_DATA]: directory.path });
   let isStopping = false;
   const stop = () => {
     if (isStopping) running.kill("SIGKILL");
@@ -186,7 +187,7 @@ function welcome(
     ...(console === undefined
       ? []
       : [`Console: https://${reach(console.listen)}/, with a certificate from ${ca}.`]),
-    `To add a directory, stop this and run: holdfast serve DIRECTORY --data ${quoted(directory.path)}`,
+    serveAdvice(directory.path),
     "Ctrl-C stops the server.",
   ].join("\n");
 }

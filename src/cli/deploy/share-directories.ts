@@ -3,7 +3,7 @@ import { chownSync, chmodSync, mkdirSync, rmdirSync } from "node:fs";
 import { dirname } from "node:path";
 import type { NodeConfig } from "../../node/config.js";
 import { LOCAL_TYPES } from "../../vfs/local-storage.js";
-import { openRootWarning } from "../../vfs/shares/open-root.js";
+import { openRootWarning, shareMode } from "../../vfs/shares/open-root.js";
 import { quoted } from "../../wire/shell.js";
 import { type Account, asUser, type Change } from "./changes.js";
 import type { Site } from "./plan.js";
@@ -14,8 +14,6 @@ const MOUNT_TYPES: Partial<Record<Site["storage"], RegExp>> = {
   gluster: /glusterfs/,
   nfs: /^nfs/,
 };
-/** Local users pass no ACL, so none but the node's may enter a share that has them. */
-const ACL_MODE = 0o700;
 const MOUNT_IT = "mount the shared storage there, as in docs/operating/storage.md";
 
 /** Throws unless the storage is mounted and open to the account. Returns the creation of the shares' missing directories. */
@@ -23,7 +21,7 @@ export function shareDirectories({ shares }: NodeConfig, site: Site, account: Ac
   nearestDirectory(site.mount, site, account);
   return shares.flatMap(({ path, acls }) => {
     const nearest = nearestDirectory(path, site, account);
-    return nearest === path ? [] : [creation(path, nearest, acls ? ACL_MODE : 0o755, account)];
+    return nearest === path ? [] : [creation(path, nearest, shareMode(acls ?? false), account)];
   });
 }
 
@@ -72,7 +70,7 @@ function creation(path: string, parent: string, mode: number, account: Account):
   const failure = (why: string) =>
     unfit(
       `${path} cannot be created for ${name}: ${why}`,
-      `if the export has root_squash, create it on the server: install -d ${mode === ACL_MODE ? `-m ${octal} ` : ""}-o ${uid} -g ${gid} EXPORTED/${quoted(path.slice(parent.length + 1))}, where EXPORTED is the server's path of ${parent}`,
+      `if the export has root_squash, create it on the server: install -d ${mode === shareMode(true) ? `-m ${octal} ` : ""}-o ${uid} -g ${gid} EXPORTED/${quoted(path.slice(parent.length + 1))}, where EXPORTED is the server's path of ${parent}`,
     );
   if (tryAs(account, "test", "-w", parent).ok)
     return {

@@ -52,6 +52,16 @@ export function button(label: string, click: (event: MouseEvent) => void, look =
   return el("button", { type: "button", class: look, click }, label);
 }
 
+export function textInput(props: Props): HTMLInputElement {
+  return el("input", {
+    type: "text",
+    autocomplete: "off",
+    autocapitalize: "off",
+    spellcheck: "false",
+    ...props,
+  });
+}
+
 /** A table; on a phone it shows the first `narrow` columns and the last. */
 export function table(
   headings: readonly string[],

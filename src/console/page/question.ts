@@ -179,7 +179,7 @@ export function askForm(
       (error: Error) => {
         trouble.textContent = visible(error.message);
         confirm.disabled = false;
-        confirm.scrollIntoView({ block: "nearest" });
+        dialog().scrollTo({ top: dialog().scrollHeight });
       },
     );
   });
@@ -187,12 +187,18 @@ export function askForm(
 }
 
 /** Asks before something that cannot be undone. */
-export function confirmed(title: string, text: string, action: string): Promise<boolean> {
+export function confirmed(
+  title: string,
+  text: string,
+  action: string,
+  more: readonly string[] = [],
+): Promise<boolean> {
   return new Promise((resolve) => {
     const form = el(
       "form",
       { method: "dialog" },
       el("p", {}, text),
+      more.length > 0 && el("ul", { class: "effects" }, ...more.map((each) => el("li", {}, visible(each)))),
       el(
         "footer",
         {},

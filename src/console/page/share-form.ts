@@ -1,16 +1,17 @@
-import type { ShareChange, ShareChanged, ShareDefinition } from "../picture.js";
-import { el } from "./dom.js";
-import { ask, askForm } from "./question.js";
+import type { ShareChange, ShareChanged, ShareDefinition, UserView } from "../picture.js";
+import { el, textInput } from "./dom.js";
+import { ask, askForm, tell } from "./question.js";
+import { directoriesIn, directoryControl } from "./share-directory.js";
+import {
+  accountsControl,
+  type Control,
+  exportsControl,
+  networksControl,
+  type NfsExport,
+} from "./share-lists.js";
 import { visible } from "./words.js";
 
 type Settings = ShareDefinition["settings"];
-
-/** An input for one setting. `value` is the text behind `FIELD=`; empty is the default. */
-interface Control {
-  readonly field: string;
-  readonly root: Element;
-  value(): string;
-}
 
 /** The settings that have a checkbox, and their short names in the table. */
 export const SWITCHES = [
@@ -18,10 +19,6 @@ export const SWITCHES = [
   { field: "encrypt", label: "Require encryption", tag: "encrypted" },
   { field: "hidden", label: "Hide from lists", tag: "hidden" },
 ] as const;
-
-const entriesOf = (text: string) => text.split(",").flatMap((entry) => entry.trim() || []);
-const textInput = (props: Record<string, string | boolean>) =>
-  el("input", { type: "text", autocomplete: "off", spellcheck: "false", ...props });
 
 /** The settings without a control of their own that differ from their defaults, as `FIELD=VALUE`. */
 export function otherSettings(settings: Settings): string[] {
@@ -40,10 +37,7 @@ export function otherSettings(settings: Settings): string[] {
     .map(([field, value]) => `${field}=${typeof value === "string" ? value : JSON.stringify(value)}`);
 }
 
-/** As `--nfs` takes them. */
-export function exportsOf({ nfs = [] }: Settings): string[] {
-  return (nfs as { from: string; as: string }[]).map(({ from, as }) => `${from}=${as}`);
-}
+export const exportsOf = ({ nfs = [] }: Settings) => nfs as readonly NfsExport[];
 
 /** Sends a change. Returns its warnings, if there are any. */
 export async function send(change: ShareChange, changed: () => Promise<void>): Promise<Element | undefined> {
@@ -60,19 +54,31 @@ export async function send(change: ShareChange, changed: () => Promise<void>): P
 }
 
 /** Asks for a new share, or for changes to one. Only what the user has changed is sent, so the rest stays as the cluster has it. */
-export function askShare(share: ShareDefinition | null, changed: () => Promise<void>): void {
+export async function askShare(share: ShareDefinition | null, changed: () => Promise<void>): Promise<void> {
+  // Without these, accounts and the directory can still be typed.
+  const [users, roots] = await Promise.all([
+    ask<UserView[]>("GET", "/users").catch(() => []),
+    share === null ? directoriesIn("").catch(() => null) : null,
+  ]);
+  if (roots?.advice)
+    return tell("No share can be added here", el("p", { class: "path" }, visible(roots.advice)));
   const settings = share?.settings ?? {};
+  const listOf = (field: string) => settings[field] as string[] | undefined;
   const name = textInput({ required: true });
-  const path = textInput({ placeholder: "Default: the share's name" });
+  const directory = share === null ? directoryControl(name, roots?.directories ?? []) : null;
   const lists = [
-    listControl("users", "Users", "user:anna, group:staff", settings),
-    listControl("writers", "Writers", "user:anna", settings),
-    listControl("networks", "Networks", "192.0.2.0/24", settings),
-    nfsControl(settings),
+    accountsControl("users", listOf("users"), share?.users ?? [], users),
+    accountsControl("writers", listOf("writers"), share?.writers ?? [], users),
+    networksControl(listOf("networks")),
+    exportsControl(exportsOf(settings), users),
   ];
   const switches = SWITCHES.map(({ field, label }): Control => {
     const box = el("input", { type: "checkbox", checked: settings[field] === true });
-    return { field, root: el("label", {}, box, label), value: () => (box.checked ? "true" : "") };
+    return {
+      field,
+      root: el("label", { class: "check" }, box, label),
+      value: () => (box.checked ? "true" : ""),
+    };
   });
   const controls = [...lists, ...switches];
   const before = controls.map((control) => control.value());
@@ -83,20 +89,19 @@ export function askShare(share: ShareDefinition | null, changed: () => Promise<v
     othersBefore.join("\n"),
   );
   const content = [
-    ...(share === null
-      ? [labelled("Name", name), labelled("Directory, which exists below shareRoots", path)]
-      : []),
+    ...(directory === null ? [] : [labelled("Name", name), directory.root]),
     ...lists.map(({ root }) => root),
     el("div", { class: "field switches" }, ...switches.map(({ root }) => root)),
     labelled("Other settings, a FIELD=VALUE on each line", others),
   ];
+  const form = el("div", { class: "broad share-form" }, ...content);
   askForm(
     share === null ? "Add share" : `Change ${share.name}`,
-    [el("div", { class: "broad columns" }, ...content)],
+    [form],
     share === null ? "Add" : "Save",
     async () => {
       const lines = [
-        ...(path.value === "" ? [] : [`path=${JSON.stringify(path.value)}`]),
+        ...(directory === null ? [] : [`path=${JSON.stringify(directory.path())}`]),
         ...controls.flatMap((control, i) =>
           control.value() === before[i] ? [] : [`${control.field}=${control.value()}`],
         ),
@@ -104,7 +109,14 @@ export function askShare(share: ShareDefinition | null, changed: () => Promise<v
       ];
       if (share !== null && lines.length === 0) return undefined;
       const action = share === null ? "add" : "set";
-      return send({ action, name: share?.name ?? name.value, settings: lines.join("\n") }, changed);
+      const ifMissing = directory?.creates() ? "create" : "";
+      return send(
+        { action, name: share?.name ?? name.value.trim(), settings: lines.join("\n"), ifMissing },
+        changed,
+      ).catch((error: Error) => {
+        markField(form, error.message);
+        throw error;
+      });
     },
   );
 }
@@ -117,56 +129,14 @@ function changedLines(before: readonly string[], text: string): string[] {
   return [...deleted, ...now.filter((line) => !before.includes(line))];
 }
 
+/** Marks the field with whose label an error begins. */
+function markField(form: Element, error: string): void {
+  for (const field of form.children) {
+    const label = (field.querySelector("legend, label") ?? field).firstChild?.textContent?.split(",")[0];
+    field.classList.toggle("rejected", !!label && error.startsWith(label));
+  }
+}
+
 function labelled(label: string, input: Element): Element {
   return el("label", { class: "field" }, label, input);
-}
-
-/** "All" is a choice of its own, so that emptying a list never opens a share. */
-function listControl(field: string, label: string, example: string, settings: Settings): Control {
-  const entries = settings[field] as string[] | undefined;
-  const choice = el(
-    "select",
-    { "aria-label": `${label}: all or only some` },
-    el("option", {}, "All"),
-    el("option", { selected: entries !== undefined }, "Only"),
-  );
-  const input = textInput({ id: `share-${field}`, value: entries?.join(", ") ?? "" });
-  const hint = () => (input.placeholder = choice.value === "All" ? `or for example ${example}` : "none");
-  hint();
-  input.addEventListener("input", () => {
-    choice.value = "Only";
-    hint();
-  });
-  choice.addEventListener("change", () => {
-    if (choice.value === "All") input.value = "";
-    hint();
-  });
-  return {
-    field,
-    root: el(
-      "div",
-      { class: "field" },
-      el("label", { for: input.id }, label),
-      el("div", { class: "choice" }, choice, input),
-    ),
-    value: () => (choice.value === "All" ? "" : JSON.stringify(entriesOf(input.value))),
-  };
-}
-
-function nfsControl(settings: Settings): Control {
-  const input = textInput({
-    value: exportsOf(settings).join(", "),
-    placeholder: "none, or 192.0.2.0/24=user:anna",
-  });
-  return {
-    field: "nfs",
-    root: labelled("NFS exports", input),
-    value() {
-      const exports = entriesOf(input.value).map((entry) => {
-        const [from, ...account] = entry.split("=");
-        return { from, as: account.join("=") };
-      });
-      return exports.length === 0 ? "" : JSON.stringify(exports);
-    },
-  };
 }

@@ -3,11 +3,13 @@ import { account, button, el, keep, table } from "./dom.js";
 import { mountCommands } from "./mount-commands.js";
 import { ask, askForm, tell } from "./question.js";
 import { askShare, exportsOf, otherSettings, send, SWITCHES } from "./share-form.js";
+import { bareName } from "./share-lists.js";
 import { bytes, visible } from "./words.js";
 
 const TAGS: Readonly<Record<string, string>> = { healthy: "good", degraded: "warn", failed: "bad" };
 const SPACE_EVERY_MS = 5_000;
 const ACCOUNTS_SHOWN = 3;
+const EXPORTS_SHOWN = 2;
 
 /** What is known of a share. A withheld one has no `view`, and only operators get `definition`. */
 interface Row {
@@ -22,7 +24,7 @@ interface Row {
 export function sharesPage(): { readonly root: HTMLElement; begin(): void; show(picture: Picture): void } {
   const rows = el("tbody");
   const note = el("p", { class: "lead", role: "status" });
-  const add = button("Add share", () => askShare(null, readDefinitions), "main");
+  const add = button("Add share", () => void askShare(null, readDefinitions), "main");
   add.disabled = true;
   const root = el(
     "div",
@@ -78,6 +80,14 @@ export function sharesPage(): { readonly root: HTMLElement; begin(): void; show(
     );
   };
 
+  const reset = ({ name }: ShareDefinition) => {
+    const effect =
+      "The changes that the cluster stores are dropped, and the share is again what the nodes' configuration files say.";
+    askForm(`Reset share ${name}?`, [el("p", {}, effect)], "Reset", () =>
+      send({ action: "reset", name, settings: "" }, readDefinitions),
+    );
+  };
+
   const row = ({ name, view, definition, space }: Row): Element => {
     const action = <Subject>(
       label: string,
@@ -119,8 +129,9 @@ export function sharesPage(): { readonly root: HTMLElement; begin(): void; show(
         "td",
         { class: "actions" },
         action("Mount…", view, (share) => showMount(share, picture?.virtualIp?.address ?? "")),
-        action("Change…", definition, (share) => askShare(share, readDefinitions)),
+        action("Change…", definition, (share) => void askShare(share, readDefinitions)),
         action("Remove…", definition, remove),
+        definition?.overridesFile && el("div", {}, action("Reset to the file…", definition, reset)),
       ),
     );
   };
@@ -184,8 +195,15 @@ function settingsCell({ settings }: ShareDefinition): (Element | string)[] {
     el("span", { class: "tag first", title: visible(title) }, visible(text));
   const tags = [
     ...SWITCHES.flatMap((each) => (settings[each.field] === true ? [tag(each.tag)] : [])),
-    ...(exports.length === 0 ? [] : [tag("NFS", exports.join(", "))]),
-    ...(networks === undefined ? [] : [tag(`from ${networks.join(", ") || "no network"}`)]),
+    ...exports
+      .slice(0, EXPORTS_SHOWN)
+      .map(({ from, as, readOnly }) =>
+        tag(`NFS to ${from} as ${bareName(as)}${readOnly ? ", read-only" : ""}`),
+      ),
+    ...(exports.length > EXPORTS_SHOWN ? [tag(`${exports.length} exports in all`)] : []),
+    ...(networks === undefined
+      ? []
+      : [tag(networks.length === 0 ? "from no network" : `only from ${networks.join(", ")}`)]),
     ...otherSettings(settings).map((line) => tag(line.replace(/=(true|.{9,})$/, ""), line)),
   ];
   return tags.length === 0 ? [el("span", { class: "faint" }, "defaults")] : tags;

@@ -65,7 +65,10 @@ export function usersPage(): { readonly root: HTMLElement; refresh(): void; show
     ...args: Parameters<typeof change>
   ) => {
     const run = async () => {
-      if (await confirmed(`${title}?`, effect, title.split(" ")[0] ?? ""))
+      const [action, name] = args;
+      const dependents = action === "remove" || action === "disable" ? await dependentsOf(name) : [];
+      const text = dependents.length === 0 ? effect : `${effect} This depends on the user:`;
+      if (await confirmed(`${title}?`, text, title.split(" ")[0] ?? "", dependents))
         await change(...args).catch((error: Error) => tell("The change failed", error.message));
     };
     const made = button(label, () => void run());
@@ -142,6 +145,14 @@ export function usersPage(): { readonly root: HTMLElement; refresh(): void; show
   };
 
   return { root, refresh: () => void refresh(), show: (picture) => domain.show(picture) };
+}
+
+/** The exports and shares that name a user, in sentences. */
+function dependentsOf(user: string): Promise<string[]> {
+  return ask<{ dependents: string[] }>("GET", `/dependents?user=${encodeURIComponent(user)}`).then(
+    ({ dependents }) => dependents,
+    (error: Error) => [`Perhaps shares and exports, which cannot be read now: ${error.message}`],
+  );
 }
 
 function samePassword([first = "", second]: readonly string[]): string {

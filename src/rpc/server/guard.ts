@@ -103,6 +103,8 @@ const DETAILS = [
   "to",
   "share",
   "settings",
+  "path",
+  "acls",
   "checkOnly",
   "id",
   "sessionId",
