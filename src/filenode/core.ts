@@ -63,7 +63,7 @@ export interface FileNodeOptions {
   /** Read at each use. Default: "off". */
   readonly aclMode?: (share: string) => AclMode;
   /** Of the shares that have `sizeBytes`. */
-  readonly reportedSizes?: ReadonlyMap<string, ReportedSize>;
+  readonly reportedSizes?: Pick<ReadonlyMap<string, ReportedSize>, "get">;
   /** What the `Vfs` of a share was opened with. Default: nothing. */
   readonly features?: (share: string) => ShareFeatures | undefined;
   /** Default: well-known SIDs alone. */

@@ -37,10 +37,9 @@ import { Revocation } from "./revocation.js";
 import type { Rights } from "./rights.js";
 import { ServedShares } from "./shares/served-shares.js";
 import { aclModeOf, settingDoubts } from "./shares/share-settings.js";
-import { ReportedSize } from "../vfs/reported-size.js";
 import type { v1 } from "../wire/index.js";
 import { SnapshotWatch } from "./shares/snapshot-watch.js";
-import { spaceReader } from "./shares/share-space.js";
+import { reportedSizes, spaceReader } from "./shares/share-space.js";
 import { shareStates } from "./shares/share-states.js";
 
 /** What the roles stand on. */
@@ -270,11 +269,7 @@ async function startFileNode(
     lease,
     shares,
     fence: config.fence.copyOnTakeover ? "copy-on-takeover" : "none",
-    reportedSizes: new Map(
-      config.shares.flatMap(({ name, sizeBytes }) =>
-        sizeBytes === undefined ? [] : [[name, new ReportedSize(sizeBytes, runtime)]],
-      ),
-    ),
+    reportedSizes: reportedSizes(() => config.shares, runtime),
     accounts: rights.accounts,
     features: (share) => config.shares.find(({ name }) => name === share),
     aclMode: (share) => aclModeOf(config.shares.find(({ name }) => name === share)),

@@ -1,7 +1,9 @@
-import type { Scheduler } from "../../runtime/api.js";
+import type { Runtime, Scheduler } from "../../runtime/api.js";
 import { within } from "../../runtime/wait.js";
 import type { Vfs } from "../../vfs/api.js";
+import { ReportedSize } from "../../vfs/reported-size.js";
 import type { v1 } from "../../wire/index.js";
+import type { Share } from "./share-catalog.js";
 
 export const SPACE_TIMEOUT_MS = 1_000;
 
@@ -27,4 +29,22 @@ export function spaceReader(
     return space === "late" ? [] : space;
   };
   return async () => (await Promise.all([...shares].map(read))).flat();
+}
+
+/** By share, for those that have `sizeBytes` now. A count is kept until the size or the directory changes. */
+export function reportedSizes(
+  shares: () => readonly Share[],
+  runtime: Runtime,
+): { get(share: string): ReportedSize | undefined } {
+  const known = new Map<string, { readonly key: string; readonly size: ReportedSize }>();
+  return {
+    get(share) {
+      const { sizeBytes, path } = shares().find(({ name }) => name === share) ?? {};
+      if (sizeBytes === undefined) return undefined;
+      const key = `${sizeBytes} ${path}`;
+      if (known.get(share)?.key !== key)
+        known.set(share, { key, size: new ReportedSize(sizeBytes, runtime) });
+      return known.get(share)?.size;
+    },
+  };
 }

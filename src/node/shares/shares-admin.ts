@@ -186,6 +186,11 @@ class SharesAdmin {
       const twin =
         shares.find((share) => shareKey(share.name) === shareKey(name))?.name ?? (isDefined && name);
       if (twin) throw notNow(`share ${twin} exists already`, `holdfast shares set ${quoted(twin)}`);
+      if (config.shareRoots.length === 0 && this.inFile(name) !== undefined)
+        throw invalid(
+          `share ${name} was removed, and without shareRoots no share can be added`,
+          `holdfast shares reset ${quoted(name)} serves it again, as the configuration file has it`,
+        );
       const path = typeof given["path"] === "string" ? given["path"] : name;
       return textOf({ ...given, path: resolve(config.shareRoots[0] ?? "/", path) });
     }

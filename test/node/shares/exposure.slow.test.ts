@@ -237,7 +237,7 @@ describe("networks, encrypt and hidden, without TLS", () => {
     assert.doesNotMatch((await node.dav("PROPFIND", "/")).body, /far/);
     await assert.rejects(
       node.change("set", "far", { networks: ["10.0.0.0/33"] }),
-      /networks: 0: an IP address/,
+      /networks has "10.0.0.0\/33": an IP address/,
     );
   });
 });

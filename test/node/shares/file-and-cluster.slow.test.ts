@@ -36,7 +36,12 @@ describe("a share that both the configuration file and the cluster define", () =
 
   it("status and --check name what the file says in vain, until shares reset", async () => {
     await node.start([{ ...plans, hidden: true }]);
-    await node.change("set", "plans", { offlineFiles: "manual" });
+    const session = await node.session();
+    for (const sizeBytes of [4096, 8192]) {
+      await node.change("set", "plans", { offlineFiles: "manual", sizeBytes });
+      const { space } = await session.must({ space: { share: "plans" } });
+      assert.equal(Number(space?.totalBytes), sizeBytes);
+    }
     assert.deepEqual(await warnings(), []);
 
     const file = node.configure([{ ...plans, writers: [] }]);

@@ -88,8 +88,8 @@ describe("a node whose configuration has shares that overlap, or are named alike
 
   it("rejects a new entry of a list that is wrong, and warns of one that may be", async () => {
     await assert.rejects(
-      node.change("set", "nas", { users: ["anna"] }),
-      /anna does not mean .* write user:anna/,
+      node.change("set", "nas", { users: ["User:anna"] }),
+      /User:anna names no account: write user:anna/,
     );
     const reply = (await node.change("set", "nas", {
       users: ["user:anna", "user:carl"],
