@@ -95,16 +95,11 @@ function stopRequest(): Promise<string> {
 function asExit(thrown: unknown): NodeExitError {
   if (thrown instanceof NodeExitError) return thrown;
   if (thrown instanceof HoldfastError) {
-    const next = thrown.extras.next ?? "see the log in the data directory";
+    const next = thrown.extras.next ?? "see the node's log";
     return new NodeExitError(NODE_EXIT.failed, thrown.message, next, thrown);
   }
   const error = thrown instanceof Error ? thrown : new Error(String(thrown));
-  return new NodeExitError(
-    NODE_EXIT.internal,
-    error.message,
-    "report it with the log in the data directory",
-    error,
-  );
+  return new NodeExitError(NODE_EXIT.internal, error.message, "report it with the node's log", error);
 }
 
 function say(line: string): void {

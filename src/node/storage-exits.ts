@@ -92,7 +92,7 @@ export function replicaExit(reason: string, exitCode: number, next?: string): No
     [NODE_EXIT.diskFailed]: "check the disk, then start the node again",
     [NODE_EXIT.dataDamaged]: REBUILD_FROM_PEERS,
   };
-  return new NodeExitError(exitCode, reason, next ?? usual[exitCode] ?? "see the log in the data directory");
+  return new NodeExitError(exitCode, reason, next ?? usual[exitCode] ?? "see the node's log");
 }
 
 /** The end of a node by an exception that was not caught: a bug, but for what only a disk can have done. */
@@ -106,7 +106,7 @@ export function crashExit(
     if (error.invariant === COMMITTED_UNKNOWN_TO_LEADER || error.invariant === COMMITTED_HERE_ALONE)
       return olderMajorityExit(name, data, error);
   }
-  const next = "see the log in the data directory and report it";
+  const next = "see the node's log and report it";
   return new NodeExitError(NODE_EXIT.internal, `broken invariant: ${firstLine(error.message)}`, next, error);
 }
 

@@ -46,7 +46,10 @@ describe("the end of a node by an exception that nobody caught", () => {
   it("is a bug otherwise, and before there is a configuration", () => {
     const exit = crashExit(new Error("no such thing\n    at core.ts:1"), NODE);
     assert.equal(exit.exitCode, 70);
-    assert.match(exit.line, /^holdfast: broken invariant: no such thing. Next: see the log .* report it$/);
+    assert.match(
+      exit.line,
+      /^holdfast: broken invariant: no such thing. Next: see the node's log and report it$/,
+    );
     assert.equal(crashExit(beyondTheLog(), undefined).exitCode, 70);
   });
 });
