@@ -173,11 +173,12 @@ describe("a user's own directory", function () {
         "--tls-cert=state/certs/admin.crt",
         "--tls-key=state/certs/admin.key",
       ];
+      let third: ReturnType<typeof start> | undefined;
       for (const i of [2, 3]) {
         const added = await run("add-host", `n${i}=127.0.0.${i}`, "--dir", "state");
         assert.equal(added.code, 0, added.stderr);
         // In place of install, which only the lab may run.
-        start("node", "--config", `state/n${i}/node.yaml`, "--set", `data=${at(`n${i}`)}`);
+        third = start("node", "--config", `state/n${i}/node.yaml`, "--set", `data=${at(`n${i}`)}`);
         await until(
           `n${i} is ready`,
           WITHIN_MS,
@@ -188,6 +189,17 @@ describe("a user's own directory", function () {
           return code === 0 || code === 6;
         });
       }
+      // n3 loses its data. The bundles keep the id that its configuration has.
+      const members = (...args: string[]) =>
+        run("--endpoints", nodes.join(","), ...files, "members", ...args);
+      third?.child.kill("SIGKILL");
+      await until("n3 is replaced", WITHIN_MS, async () => (await members("replace", "n3")).code === 0);
+      start("node", "--config", "state/n3/node.yaml", "--set", `data=${at("n3-again")}`);
+      await until("n3 votes again", WITHIN_MS, async () =>
+        /^n3 +4 +\S+ +yes/m.test((await members()).stdout),
+      );
+      assert.equal((await run("add-host", "n4=127.0.0.4", "--dir", "state")).code, 0);
+      assert.match(readFileSync(at("state", "n4", "node.yaml"), "utf8"), /name: n3,?\s+raftId: 3\b/);
       await first.stop();
       await handle.write(3, Buffer.from("two"));
       assert.notEqual(session.owner, "n1");

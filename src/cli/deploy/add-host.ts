@@ -62,12 +62,14 @@ export async function addHost(given: CliContext, word: string, options: AddHostO
   const lastRaftId = Math.max(before.lastRaftId, ...members.map(({ raftId }) => raftId));
   const host = { ...wanted, raftId: added?.raftId ?? lastRaftId + 1, join: true };
   // The cluster knows who is a member; the plan may have missed `holdfast members`.
-  const others = staying.map(({ name, raftId, grpcAddress }) => ({
-    ...(before.hosts.find((each) => each.raftId === raftId) ?? { join: true }),
-    name,
-    raftId,
-    address: parseAddress(grpcAddress)?.host,
-  }));
+  const others = staying.map(({ name, raftId, grpcAddress }) => {
+    const address = parseAddress(grpcAddress)?.host;
+    // After `members replace` the host's configuration has the old id, and `install` rejects a bundle with another.
+    const planned =
+      before.hosts.find((each) => each.raftId === raftId) ??
+      before.hosts.find((each) => each.name === name && each.address === address && each.raftId < raftId);
+    return { ...(planned ?? { join: true, raftId }), name, address };
+  });
   const raw = { ...before, hosts: [...others, host], lastRaftId: Math.max(lastRaftId, host.raftId) };
   const plan = await withFlags([[/^hosts: [^:]*: (\w+)/, "the host's $1"]], () =>
     checkPlan(raw, "holdfast add-host --help"),
