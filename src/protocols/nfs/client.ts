@@ -20,6 +20,7 @@ export class NfsClient {
   readonly address: string;
   readonly lease: Lease;
   readonly lockStateids = new LockStateids();
+  private isClosing = false;
   private sessions: SessionTable;
   private recorded: Promise<void> = Promise.resolve();
   private readonly accounts = new Map<string, Promise<Account>>();
@@ -115,8 +116,14 @@ export class NfsClient {
     await this.record();
   }
 
+  /** The host's next boot uses the connection, so the end of this client must not reset it. */
+  unbind(connection: Connection): void {
+    this.connections.delete(connection);
+  }
+
   /** Ends its opens and locks. */
   async close(): Promise<void> {
+    this.isClosing = true;
     // They stay, for the response, and for the host's next client id.
     this.connections.clear();
     try {
@@ -154,7 +161,8 @@ export class NfsClient {
     if (this.isDropped) throw new Unanswered("the client's session has left");
     const { clientId, address, parts } = this;
     const account = new Account(parts, { clientId, address }, principal, (reason) => {
-      parts.runtime.log.info({ address, client: this.host?.name, reason }, "NFS client has to come back");
+      const fields = { address, client: this.host?.name, reason };
+      parts.runtime.log.info(fields, this.isClosing ? "NFS client has gone" : "NFS client has to come back");
       this.drop();
     });
     this.attached.add(account);

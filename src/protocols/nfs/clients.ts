@@ -47,8 +47,9 @@ export class Clients {
     return this.unconfirmed.delete(keyOf(connection, clientId));
   }
 
-  servesHost(guid: Uint8Array): boolean {
-    return [...this.served.values()].some(({ host }) => sameBytes(host?.guid, guid));
+  /** The boots of a host that this node serves. */
+  ofHost(guid: Uint8Array): NfsClient[] {
+    return [...this.served.values()].filter(({ host }) => sameBytes(host?.guid, guid));
   }
 
   /** Brings a client to this node, and renews its lease. Null only if the cluster does not have it. */
@@ -73,6 +74,7 @@ export class Clients {
       if (await client.resume(principals())) return true;
       if (!isProposed) return false;
       this.checkLimits(connection);
+      for (const former of this.ofHost(proposal.host.guid)) former.unbind(connection);
       await client.open(proposal.host, principals());
       this.unconfirmed.delete(key);
       return true;

@@ -75,6 +75,13 @@ describe("NFS client ids and their sessions, by RFC 8881", () => {
     assert.equal((await old.alone(ops.exchangeId("old", 1)))[0].sequenceId, 3);
   });
 
+  it("a new verifier on the same connection ends the former client, and not the connection", async () => {
+    const { a } = at;
+    const [{ clientId }] = await a.alone(ops.exchangeId("a", 2));
+    await a.alone(ops.createSession(clientId, 1));
+    assert.deepEqual([await a.status(), a.connects], ["BADSESSION", 1]);
+  });
+
   it("keeps the limits that a session has agreed, at every node", async () => {
     const { a, world } = at;
     const file = await a.create("f");

@@ -79,7 +79,7 @@ export const exchangeId: Operation = async (compound, args, result) => {
   const client = await find(compound, clientId);
   if (client === null) {
     if (flags & EXCHGID4_FLAG_UPD_CONFIRMED_REC_A)
-      throw new NfsError(server.clients.servesHost(guid) ? "NOT_SAME" : "NOENT");
+      throw new NfsError(server.clients.ofHost(guid).length > 0 ? "NOT_SAME" : "NOENT");
     const name = `${shorten(printable(owner.toString()), OWNER_SHOWN_MAX)} (${connection.address})`;
     server.clients.propose(connection, clientId, { guid, name });
   }
