@@ -111,7 +111,11 @@ export function sharesPage(): { readonly root: HTMLElement; begin(): void; show(
         view?.mounts.every(({ health }) => health === "healthy") &&
           view.warnings.length === 0 &&
           el("span", { class: "tag good" }, "healthy"),
-        el("span", { class: "under" }, visible(path ?? "")),
+        el(
+          "span",
+          { class: "under" },
+          ...(path ?? "").split(/(?<=\/)/).flatMap((part) => [visible(part), el("wbr")]),
+        ),
         ...(view?.mounts ?? []).filter(({ health }) => health !== "healthy").map(mountProblem),
         ...(view?.warnings ?? []).map(({ nodes, text }) =>
           problem(nodes.length === 0 ? "warning" : `${nodes.join(", ")}: warning`, "warn", text),
