@@ -6,6 +6,7 @@ import { nearest } from "../wire/nearest.js";
 import { configSchema } from "./config-schema.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 import { crossCheckOptions, defaultLeaseMarginMs, optionsSchema } from "./options.js";
+import { warnOfRepeat } from "./repeat-warning.js";
 import { findPath } from "./paths.js";
 import { principalOf, withPrincipals } from "./principals.js";
 import { problemOf } from "./schema/problems.js";
@@ -124,8 +125,7 @@ function overridesOfFlags(settings: readonly string[]): Override[] {
       reject(`--set ${setting}: there is no setting ${path}`, settingsLike(path));
     const [text, before] = [space ? given.trim() : given, texts.get(path)];
     const isList = path === "dav.trustedProxies" || path === "dav.corsOrigins";
-    if (before !== undefined && before !== text && !isList)
-      reject(`--set ${path} is given twice`, "give it once");
+    if (before !== undefined && before !== text && !isList) warnOfRepeat(`--set ${path}`, text);
     texts.set(path, before !== undefined && isList ? `${before},${text}` : text);
   }
   return [...texts].map(([path, text]) => ({ path, text, label: `--set ${path}` }));

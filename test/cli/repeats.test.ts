@@ -13,15 +13,13 @@ describe("a flag that is given twice", () => {
     process.stderr.write = (chunk) => ((text += String(chunk)), true);
     try {
       command.parseOptions(words);
-    } catch (error) {
-      text += (error as { code: string }).code;
     } finally {
       process.stderr.write = write;
     }
     return text;
   }
 
-  it("adds up or is rejected, in every command", () => {
+  it("adds up or warns, in every command", () => {
     const outcomes = new Set<string>();
     for (const command of commandsOf(buildProgram()))
       for (const option of command.options.filter(({ required }) => required)) {
@@ -29,14 +27,14 @@ describe("a flag that is given twice", () => {
         const text = said(command, flag, first, flag, second);
         if (text === "")
           assert.deepEqual(command.getOptionValue(option.attributeName()), [first, second], flag);
-        else assert.match(text, new RegExp(`^holdfast: ${flag} is given twice.*Next: .*\\ncommander.error$`));
-        outcomes.add(`${command.name()} ${flag} ${text === "" ? "adds up" : "is rejected"}`);
+        else assert.equal(text, `warning: ${flag} is given twice, and only ${second} counts\n`);
+        outcomes.add(`${command.name()} ${flag} ${text === "" ? "adds up" : "warns"}`);
       }
     for (const outcome of [
       "set --users adds up",
       "events --kind adds up",
-      "passwd --users is rejected",
-      "init --mount is rejected",
+      "passwd --users warns",
+      "init --mount warns",
     ])
       assert.ok(outcomes.has(outcome), outcome);
   });

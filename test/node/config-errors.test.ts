@@ -87,7 +87,7 @@ describe("a configuration as people write it", () => {
       load({ HOLDFAST_NODE_INSECURE: "perhaps" }),
       /variable HOLDFAST_NODE_INSECURE is "perhaps"/,
     );
-    assert.throws(load({}, "data=a", "data=b"), /--set data is given twice/);
+    assert.equal(load({}, "logLevel=warn", "logLevel=debug")().logLevel, "debug");
     assert.throws(load({}, "leaseMs=2s"), { next: /^write options.leaseMs,/ });
     assert.throws(load({ HOLDFAST_NODE_LOG_LEVEL: "debug" }), { next: /^write HOLDFAST_NODE_LOGLEVEL,/ });
   });

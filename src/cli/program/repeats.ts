@@ -1,9 +1,9 @@
 import type { Command } from "commander";
-import { printable } from "../../wire/format.js";
+import { warnOfRepeat } from "../../node/repeat-warning.js";
 
 /**
- * Commander keeps the last value of a flag that is given twice. Lists add up by `collect`; every other flag of a command is
- * rejected. A global option is replaced, with a warning: aliases and scripts put their defaults in front of the user's words.
+ * Commander keeps the last value of a flag that is given twice. Lists add up by `collect`. Any other flag gets a warning, and is
+ * not rejected: aliases, units and scripts put their defaults in front of the user's words.
  */
 export function guardRepeats(command: Command): void {
   for (const option of command.options.filter(({ required }) => required)) {
@@ -15,9 +15,7 @@ export function guardRepeats(command: Command): void {
     });
     command.on(`option:${option.name()}`, (text: string) => {
       if (before === undefined || Array.isArray(before) || before === command.getOptionValue(key)) return;
-      const twice = `${option.long} is given twice`;
-      if (command.parent !== null) command.error(`${twice}, and takes one value`);
-      process.stderr.write(`warning: ${twice}, and only ${printable(text)} counts\n`);
+      warnOfRepeat(option.long ?? option.flags, text);
     });
   }
   for (const each of command.commands) guardRepeats(each);
