@@ -48,14 +48,15 @@ export function millisecondsOf(text: string): number | undefined {
     sum += Number(amount) * unit;
     length += part.length;
   }
-  return length > 0 && length === rest.length ? Math.ceil(Number(sum.toFixed(6))) : undefined;
+  return length > 0 && length === rest.length ? Number(sum.toFixed(6)) : undefined;
 }
 
 /** The number for a field, whose name gives its unit: it has `Ms` or `Bytes` in it, or none. */
 export function numberOf(field: string, text: string): number | undefined {
   if (/^\s*-?\d+\s*$/.test(text)) return Number(text);
-  if (/Ms(?![a-z])/.test(field)) return millisecondsOf(text);
-  return field.includes("Bytes") ? bytesOf(text) : undefined;
+  if (field.includes("Bytes")) return bytesOf(text);
+  const ms = /Ms(?![a-z])/.test(field) ? millisecondsOf(text) : undefined;
+  return ms === undefined ? undefined : Math.ceil(ms);
 }
 
 /** What `numberOf` takes for a field, in words. */
