@@ -1,6 +1,9 @@
 import assert from "node:assert/strict";
-import { chmodSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { extendedAttributes } from "../../src/vfs/extended-attributes.js";
+import { access } from "../../src/wire/access.js";
+import { Attribute } from "../../src/wire/attributes.js";
+import { v1 } from "../../src/wire/index.js";
 import { useDiskShare } from "./disk-share.js";
 import { PosixCaller } from "./posix-caller.js";
 
@@ -68,6 +71,18 @@ describe("modes that would give rights", () => {
     for (const mode of [0o755, 0o2777, 0, 0o700]) {
       await chmod("", mode);
       assert.deepEqual([await shown(""), stored("")], [mode, 0o700]);
+    }
+  });
+
+  it("nor does the read-only attribute of the root or of another directory, which would keep out the node", async () => {
+    const { bob } = await start();
+    mkdirSync(disk.at("d"), 0o700);
+    for (const path of ["", "d"]) {
+      const request = { desiredAccess: access.writeAttributes, disposition: v1.Disposition.OPEN };
+      const { open } = await bob.must({ open: { ...at(path), ...request, wantDirectory: true } });
+      await bob.must({ setInfo: { handle: open?.handle ?? null, attributes: Attribute.READ_ONLY } });
+      const { stat } = await bob.must({ stat: at(path) });
+      assert.deepEqual([(stat?.info?.attributes ?? 0) & Attribute.READ_ONLY, stored(path)], [1, 0o700]);
     }
   });
 });
