@@ -65,6 +65,10 @@ export class OneNode {
         () => false,
       ),
     );
+    await until("the cluster version is raised", WITHIN_MS, async () => {
+      const { level, clusterLevel } = await this.state();
+      return clusterLevel === level;
+    });
   }
 
   /** Writes the configuration, and has a running node read it. */

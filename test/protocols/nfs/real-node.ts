@@ -2,11 +2,13 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse, stringify } from "yaml";
 import { HOLD_WATCH, holdsFile, holdsSince } from "../../../bench/scale/holds.js";
-import { freePorts, TestCluster } from "../../integration/cluster.js";
+import { askAny } from "../../../src/admin/ask.js";
+import { freePorts, TestCluster, until } from "../../integration/cluster.js";
 import { NfsTalker, overTcp, type Wire } from "./client.js";
 
 /** Of /proc/PID/stat, on every architecture that Node.js runs on. */
 const MS_PER_TICK = 10;
+const WITHIN_MS = 60_000;
 
 /** A node in a process of its own, with an audit log. It exports its share to 127.0.0.0/24. */
 export class RealNode {
@@ -20,7 +22,7 @@ export class RealNode {
     // A loaded machine must not cost the node its lease.
     const cluster = await TestCluster.create(1, { leaseMs: 10_000, proposalTimeoutMs: 30_000 });
     const [port = 0] = await freePorts(1);
-    const { config, data } = cluster.node("n1");
+    const { config, data, grpc } = cluster.node("n1");
     const settings = parse(readFileSync(config, "utf8")) as { shares: object[] };
     const shares = settings.shares.map((share) => ({
       ...share,
@@ -33,6 +35,14 @@ export class RealNode {
       prepare(cluster.share);
       cluster.startAll();
       await cluster.untilReady();
+      await until("the cluster version is raised", WITHIN_MS, async () => {
+        const { level, clusterLevel } = await askAny(
+          { endpoints: [grpc], timeoutMs: WITHIN_MS },
+          "GetStatus",
+          {},
+        );
+        return clusterLevel === level;
+      });
       return new RealNode(cluster, port);
     } catch (error) {
       await cluster.destroy();
