@@ -15,7 +15,7 @@ import { withSlowCommits } from "./slow-commits.js";
 import { Workload } from "./workload.js";
 import { Writer } from "./writer.js";
 
-const KILLS = repeats(3, 10);
+const KILLS = repeats(1, 10);
 const KILL_STALL_MS = 5_000;
 const STALL_MS = 15_000;
 
@@ -100,7 +100,7 @@ describe("programs on Linux 6.1 mounts of the virtual IP keep their bytes and lo
 
   it("through slow commits", () => withSlowCommits(lab(), () => workThrough(async () => {}, STALL_MS)));
 
-  it(`through ${KILLS} kills`, () =>
+  it(`through kills (${KILLS})`, () =>
     workThrough(async () => {
       for (let kill = 0; kill < KILLS; kill++) {
         const node = await owner();

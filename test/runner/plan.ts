@@ -53,9 +53,9 @@ const PAIRED = [
   ...["deployment", "suites"].map((name) => `shared-storage/${name}.slow`),
   "kernel/systemd.slow",
 ];
-/** These assert tight times, or run a whole lab on the one CPU of a guest. */
+/** These assert tight times. */
 const ALONE = [
-  ...["dead-host", "nfs", "ceph-kernel"].map((name) => `shared-storage/${name}.slow`),
+  "shared-storage/dead-host.slow",
   ...["failover", "nfs/failover", "nfs/dead-host"].map((name) => `kernel/${name}.slow`),
   "integration/flight-recorder",
 ];

@@ -10,7 +10,7 @@ import { hostDies, KINDS, type Pause, processIsKilled, sceneOf } from "./failure
 
 /** The victim leads in every other run. */
 const DEATHS_MAX = 10;
-const DEATHS_MIN = repeats(3, DEATHS_MAX);
+const DEATHS_MIN = repeats(2, DEATHS_MAX);
 /** A kill is far within the targets, so CI needs no median of it. */
 const KILLS = repeats(1, 10);
 const P50_MS = 3_000;

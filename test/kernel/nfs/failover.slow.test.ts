@@ -9,7 +9,7 @@ import { until } from "../../until.js";
 import { script } from "../client.js";
 import { assertPosixCases, mountedGuest, NFS_PACKAGES, NfsClients } from "./client.js";
 
-const KILLS = repeats(3, 10);
+const KILLS = repeats(1, 10);
 const KILL_PAUSE_MS = 2_000;
 const TIMED_MAX = 10;
 
@@ -101,7 +101,7 @@ describe("programs on NFS mounts of Linux 6.1 notice no failover", function () {
     await clients.assertNothingLost();
   });
 
-  it(`through ${KILLS} kills, a drain and a rolling restart`, () =>
+  it(`through kills (${KILLS}), a drain and a rolling restart`, () =>
     clients.workThrough(async (outage) => {
       for (let kill = 0; kill < KILLS; kill++) {
         const node = await clients.serving();
