@@ -13,8 +13,9 @@ const DEATHS_MAX = 10;
 const DEATHS_MIN = repeats(2, DEATHS_MAX);
 /** A kill is far within the targets, so CI needs no median of it. */
 const KILLS = repeats(1, 10);
-const P50_MS = 3_000;
 const MAX_MS = 6_000;
+/** On slow cores the Ceph fence alone takes 2 to 3 s. So CI holds each pause to the maximum, and the soak holds the median. */
+const P50_MS = repeats(MAX_MS, 3_000);
 /** Between the record of a failover and the clients' clocks: a write before the fault, and the pace of the writers. */
 const AGREE_MS = 500;
 
