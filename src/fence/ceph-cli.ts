@@ -8,12 +8,21 @@ export interface CephSettings {
   readonly user: string;
   readonly keyring?: string | undefined;
   readonly conf?: string | undefined;
+  readonly markDown?: boolean | undefined;
 }
 
 /** The caps of the fence's key. The MDS takes `tell` only with `allow *`. */
 export const CEPH_CAPS = ["mon", 'allow r, allow command "osd blocklist"', "mds", "allow *"] as const;
 /** The same for a shell. */
 export const CEPH_CAPS_QUOTED = `mon '${CEPH_CAPS[1]}' mds '${CEPH_CAPS[3]}'`;
+/** The caps with `markDown`. `mds fail` needs the whole service, and `tell` first asks a monitor for its commands. */
+export const CEPH_MARK_DOWN_CAPS = [
+  "mon",
+  `${CEPH_CAPS[1]}, allow command "osd down", allow service mds rw, allow command "quorum enter", allow command "get_command_descriptions"`,
+  "mds",
+  CEPH_CAPS[3],
+] as const;
+export const CEPH_MARK_DOWN_CAPS_QUOTED = `mon '${CEPH_MARK_DOWN_CAPS[1]}' mds '${CEPH_CAPS[3]}'`;
 
 /** A rank that an MDS holds. */
 export interface Rank {

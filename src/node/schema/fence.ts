@@ -10,6 +10,12 @@ const cephSchema = z.strictObject({
     .describe("The cephx user that evicts, without `client.`."),
   keyring: z.string().startsWith("/").optional().describe("Its keyring, if not where `ceph` looks for it."),
   conf: z.string().startsWith("/").optional().describe("Ceph's configuration, if not `/etc/ceph/ceph.conf`."),
+  markDown: z
+    .boolean()
+    .optional()
+    .describe(
+      "The fence also marks a dead host's OSDs and MDS down, so that Ceph need not wait for its timeouts. Its key needs further caps.",
+    ),
 });
 
 const glusterSchema = z.strictObject({
