@@ -1,28 +1,36 @@
 #!/bin/bash
 # Stands in for systemctl on a host of the lab, which has no first process of its own. It runs a unit's ExecStart as its User, with
-# the capability that it names, and restarts nothing.
+# the capability that it names, and restarts nothing. For NAME.socket it runs NAME@.service at each connection.
 set -u
 state=/run/systemd/system
 verb=$1
 shift
-setting() { sed -n "s/^$1=//p" "/etc/systemd/system/$unit.service"; }
+setting() { sed -n "s/^$1=//p" "/etc/systemd/system/${2:-${unit/%.socket/@}.service}"; }
 is_active() { [ -e "$state/$unit.pid" ] && grep -qs '^State:\s[^Z]' "/proc/$(<"$state/$unit.pid")/status"; }
 stop() {
   is_active && kill "$(<"$state/$unit.pid")"
   while is_active; do sleep 0.1; done
 }
 start() {
-  local command="keepalived --dont-fork --log-console --vrrp" capabilities=-all
+  local command="keepalived --dont-fork --log-console --vrrp" capabilities=-all socket=
   if [ "$unit" = glusterd ]; then
     command="glusterd --no-daemon"
   elif [ "$unit" != keepalived ]; then
-    [ "$(setting AmbientCapabilities)" = CAP_NET_BIND_SERVICE ] && capabilities+=,+net_bind_service
+    capabilities+=$(setting AmbientCapabilities | sed 's/CAP_\(.*\)/,+\L\1/')
     command="setpriv --reuid=$(setting User) --regid=$(setting Group) --init-groups --no-new-privs"
     command+=" --inh-caps=$capabilities --ambient-caps=$capabilities --bounding-set=$capabilities $(setting ExecStart)"
+  fi
+  if [[ $unit = *.socket ]]; then
+    socket=$(setting ListenStream "$unit")
+    rm -f "$socket"
+    command="systemd-socket-activate --accept --inetd --listen=$socket $command"
   fi
   cd /
   setsid $command </dev/null >>"/var/log/$unit.log" 2>&1 &
   echo $! >"$state/$unit.pid"
+  [ -n "$socket" ] || return 0
+  while is_active && [ ! -S "$socket" ]; do sleep 0.02; done
+  chown "$(setting SocketUser "$unit")" "$socket" && chmod "$(setting SocketMode "$unit")" "$socket"
 }
 for word; do
   [ "$word" = --quiet ] && continue

@@ -1,0 +1,47 @@
+/**
+ * A Ceph client or daemon gets no maps while its session is with a dead monitor, and takes up to 40 s to notice. Closing its
+ * connection makes it choose another monitor. That needs CAP_NET_ADMIN, so the node asks deploy/holdfast-monitors.socket.
+ */
+import { once } from "node:events";
+import { connect } from "node:net";
+import { text } from "node:stream/consumers";
+
+export const MONITORS_UNIT = "holdfast-monitors.socket";
+const MONITORS_SOCKET = "/run/holdfast-monitors.sock";
+const RESPONSE_WITHIN_MS = 5_000;
+const CONNECT_WITHIN_MS = 1_000;
+
+/** Closes this host's connections to the monitor at an IP address, and resolves with their number. Rejects with one line. */
+export function closeMonitorConnections(address: string, socket = MONITORS_SOCKET): Promise<number> {
+  return request(address, socket);
+}
+
+/**
+ * Rejects unless the unit closes a connection that this process makes to the monitor. All other connections stay open.
+ * A monitor that is down says nothing about the unit, so it passes.
+ */
+export async function probeMonitorConnections(
+  monitor: { readonly host: string; readonly port: number },
+  socket = MONITORS_SOCKET,
+): Promise<void> {
+  const connection = connect(monitor).on("error", () => undefined);
+  try {
+    const connected = once(connection, "connect", { signal: AbortSignal.timeout(CONNECT_WITHIN_MS) });
+    if ((await connected.catch(() => null)) === null) return;
+    if ((await request(`${monitor.host} ${connection.localPort}`, socket)) === 0)
+      throw new Error(`${MONITORS_UNIT} closed no connection: the kernel needs CONFIG_INET_DIAG_DESTROY`);
+  } finally {
+    connection.destroy();
+  }
+}
+
+async function request(line: string, socket: string): Promise<number> {
+  const connection = connect({ path: socket, timeout: RESPONSE_WITHIN_MS });
+  connection.on("timeout", () => connection.destroy(new Error(`no response in ${RESPONSE_WITHIN_MS} ms`)));
+  const response = await text(connection.end(`${line}\n`)).catch((error: Error) => error.message);
+  const count = /^closed (\d+)\n$/.exec(response)?.[1];
+  if (count !== undefined) return Number(count);
+  throw new Error(
+    `${MONITORS_UNIT} failed (${response.split("\n")[0] || "no response"}); run holdfast install again`,
+  );
+}
