@@ -1,6 +1,7 @@
 /** From where and how a share may be reached, for every user: its settings `networks`, `encrypt`, `hidden` and `nfs`. */
+import { NFS_SYS } from "../wire/caller.js";
+import { type ExportEntry, type Squash, withDefaults } from "../wire/export-entries.js";
 import { ipOf, Networks } from "../wire/networks.js";
-import type { NfsExport } from "../wire/typed-values.js";
 
 /** How a request has come from its client. */
 export interface Ingress {
@@ -14,7 +15,18 @@ export interface ExposureSettings {
   readonly networks?: readonly string[] | undefined;
   readonly encrypt?: boolean | undefined;
   readonly hidden?: boolean | undefined;
-  readonly nfs?: readonly NfsExport[] | undefined;
+  readonly modes?: boolean | undefined;
+  readonly nfs?: readonly ExportEntry[] | undefined;
+}
+
+/** How an NFS client may use a share. */
+export interface NfsExport {
+  readonly principal: string;
+  readonly readOnly: boolean;
+  /** Requests must come from a port below 1024. */
+  readonly secure: boolean;
+  /** Present if the export has no account, and believes the ids in each request. Its principal is `NFS_SYS`. */
+  readonly authSys?: { readonly squash: Squash; readonly anonUid: number; readonly anonGid: number };
 }
 
 /** The principal of an export's account; null: there is no such account now. */
@@ -29,8 +41,7 @@ export class Exposure {
   private readonly verdicts = new Map<string, boolean>();
   private readonly exports: readonly {
     readonly from: Networks;
-    readonly as: string | null;
-    readonly readOnly: boolean;
+    readonly granted: NfsExport | null;
   }[];
 
   constructor(
@@ -39,10 +50,9 @@ export class Exposure {
   ) {
     this.encrypt = settings.encrypt ?? false;
     this.networks = settings.networks === undefined ? null : new Networks(settings.networks);
-    this.exports = (settings.nfs ?? []).map(({ from, as, readOnly = false }) => ({
-      from: new Networks([from]),
-      as: principalOf(as),
-      readOnly,
+    this.exports = (settings.nfs ?? []).map((entry) => ({
+      from: new Networks([entry.from]),
+      granted: grantedBy(entry, settings, principalOf),
     }));
   }
 
@@ -64,17 +74,21 @@ export class Exposure {
   }
 
   /**
-   * The principal of an NFS client, by the first export that names its network; null: the share is not exported to it.
+   * The first export that names the network of an NFS client; null: the share is not exported to it.
    * An export whose account is gone still counts: a later one may have more rights.
    */
-  nfsPrincipal(address: string): string | null {
+  nfsExport(address: string): NfsExport | null {
     if (this.rejection({ address, encrypted: false }) !== "") return null;
-    return this.exports.find(({ from }) => from.includes(address))?.as ?? null;
+    return this.exports.find(({ from }) => from.includes(address))?.granted ?? null;
+  }
+
+  nfsPrincipal(address: string): string | null {
+    return this.nfsExport(address)?.principal ?? null;
   }
 
   /** Whether that export is read-only. */
   isNfsReadOnly(address: string): boolean {
-    return this.exports.find(({ from }) => from.includes(address))?.readOnly ?? false;
+    return this.nfsExport(address)?.readOnly ?? false;
   }
 
   private admits(address: string): boolean {
@@ -87,6 +101,19 @@ export class Exposure {
     verdicts.set(address, verdict);
     return verdict;
   }
+}
+
+function grantedBy(
+  entry: ExportEntry,
+  { modes }: ExposureSettings,
+  principalOf: PrincipalOf,
+): NfsExport | null {
+  const { as, readOnly, secure, squash, anonUid, anonGid } = withDefaults(entry);
+  // A reload of the file brings a new export at once, while `modes` waits for the restart.
+  if (as === undefined)
+    return modes ? { principal: NFS_SYS, readOnly, secure, authSys: { squash, anonUid, anonGid } } : null;
+  const principal = principalOf(as);
+  return principal === null ? null : { principal, readOnly, secure };
 }
 
 /** Of a share that has none of the settings. */

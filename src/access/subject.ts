@@ -13,7 +13,8 @@ export interface Policy {
   isOperator(name: string): boolean;
   /** False too for a share that this node has no rules of. */
   mayUse(principal: string, share: string): boolean;
-  hasAcls?(share: string): boolean;
+  /** Whether the share has `acls` or `modes`. */
+  hasFilePermissions?(share: string): boolean;
   exposureOf?(share: string): Exposure | undefined;
 }
 
@@ -53,9 +54,9 @@ export class Subject {
     return this.is("operator") || (this.sees(share) && !this.policy.exposureOf?.(share)?.hidden);
   }
 
-  /** What others have open may be in a directory whose ACL keeps the caller out, or in a hidden share. */
+  /** What others have open may be in a directory whose ACL or mode keeps the caller out, or in a hidden share. */
   seesPaths(share: string): boolean {
-    return this.is("operator") || (this.lists(share) && !this.policy.hasAcls?.(share));
+    return this.is("operator") || (this.lists(share) && !this.policy.hasFilePermissions?.(share));
   }
 
   /** Why it may not use `what`, which is for `who`; null when it may. */

@@ -2,17 +2,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { parse } from "yaml";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import { type ExportEntry, exportsOf, exportsOfRow } from "../wire/export-entries.js";
 import { v1 } from "../wire/index.js";
-import {
-  booleanOf,
-  entriesOf,
-  exportsOf,
-  exportsOfRow,
-  listOf,
-  networksOf,
-  type NfsExport,
-  numberOf,
-} from "../wire/typed-values.js";
+import { booleanOf, entriesOf, listOf, networksOf, numberOf } from "../wire/typed-values.js";
 import { type AskedCluster, askAny, askEach, askInTurn } from "./ask.js";
 import { collectStatus } from "./status.js";
 
@@ -62,8 +54,8 @@ function itemsOf(field: string, item: unknown, label: string): unknown[] {
   return field === "networks" ? networksOf(item, label) : [item];
 }
 
-function isExport(item: unknown): item is NfsExport {
-  const { from, as, readOnly = false } = (item ?? {}) as Record<string, unknown>;
+function isExport(item: unknown): item is ExportEntry {
+  const { from, as = "", readOnly = false } = (item ?? {}) as Record<string, unknown>;
   return typeof from === "string" && typeof as === "string" && typeof readOnly === "boolean";
 }
 
@@ -87,8 +79,8 @@ export async function dependentsOf(cluster: AskedCluster, user: string): Promise
   if (found === undefined) return [];
   const plain = (text: string) => text.normalize("NFC").toLowerCase();
   return shares.flatMap(({ name, settings }) => {
-    const share = JSON.parse(settings) as { nfs?: NfsExport[]; users?: string[]; writers?: string[] };
-    const networks = (share.nfs ?? []).flatMap(({ from, as }) =>
+    const share = JSON.parse(settings) as { nfs?: ExportEntry[]; users?: string[]; writers?: string[] };
+    const networks = (share.nfs ?? []).flatMap(({ from, as = "" }) =>
       plain(as) === plain(`user:${found.name}`) ? [from] : [],
     );
     const lists = (["users", "writers"] as const).filter((list) => share[list]?.includes(found.principal));

@@ -9,6 +9,8 @@ export interface Identity {
   readonly sids: readonly string[];
   /** Names of the user's groups in lower case, where they are known. */
   readonly groups: readonly string[];
+  /** What a share with `modes` checks. `gids` has the primary group too. Absent: the account is `nobody` there. */
+  readonly posix?: { readonly uid: number; readonly gid: number; readonly gids: readonly number[] };
   /** See `absentDomainUser`. */
   readonly groupsUnknown?: true;
 }

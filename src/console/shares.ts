@@ -123,7 +123,10 @@ export async function changeShare(
   const createAndApply = async (error: unknown) => {
     if (action !== "add" || ifMissing !== "create" || !isMissing(error)) throw error;
     const path = typeof fields["path"] === "string" ? fields["path"] : name.normalize("NFC");
-    await askInTurn(cluster, "CreateDirectory", { path, acls: fields["acls"] === true });
+    await askInTurn(cluster, "CreateDirectory", {
+      path,
+      acls: fields["acls"] === true || fields["modes"] === true,
+    });
     return apply();
   };
   try {

@@ -335,6 +335,24 @@ export function checkNfs({ nfs, shares, fence }: Pick<ParsedConfig, "nfs" | "sha
     );
 }
 
+function checkModes({ name, acls, modes, nfs = [] }: ParsedConfig["shares"][number]): void {
+  const where = `configuration: shares: ${name}`;
+  if (acls && modes) reject(`${where}: modes cannot be used with acls`, "remove one of the two");
+  for (const entry of nfs) {
+    if (entry.as === undefined && !modes)
+      reject(
+        `${where}: the NFS export to ${entry.from} has no account, so the share needs modes`,
+        "set modes: true to check each user by uid, or name one account for all with as: user:NAME",
+      );
+    const idle = (["squash", "anonUid", "anonGid"] as const).find((field) => entry[field] !== undefined);
+    if (entry.as !== undefined && idle !== undefined)
+      reject(
+        `${where}: the NFS export to ${entry.from} cannot have both as and ${idle}`,
+        "remove one of the two",
+      );
+  }
+}
+
 function checkExports({ name, nfs, encrypt, continuouslyAvailable }: ParsedConfig["shares"][number]): void {
   if (!nfs?.length) return;
   const cannot = (what: string) =>
@@ -372,6 +390,7 @@ export function checkShares(config: Pick<ParsedConfig, "shares">, hasDomain = fa
     if (names.has(name))
       reject(`configuration: shares: ${name} appears twice`, "give each share its own name");
     names.add(name);
+    checkModes(share);
     checkExports(share);
     for (const field of ["users", "writers"] as const) {
       const entries = share[field];

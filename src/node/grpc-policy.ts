@@ -12,7 +12,8 @@ export function policyOf(config: NodeConfig, replica: Pick<Replica, "state">, ri
     },
     isConfigured: (name) => config.cluster.members.some((member) => member.name === name),
     isOperator: (name) => rights.operators?.includes(name) ?? true,
-    hasAcls: (share) => config.shares.some(({ name, acls }) => name === share && acls),
+    hasFilePermissions: (share) =>
+      config.shares.some(({ name, acls, modes }) => name === share && (acls || modes)),
     exposureOf: (share) => rights.exposures?.get(share),
     mayUse: (principal, share) =>
       config.shares.some(({ name }) => name === share) && rights.rightOf(principal, share) !== "none",

@@ -1,5 +1,6 @@
 /** What the entries of lists of accounts mean: `users` and `writers` of shares, `domain.administrators`, and the operators. */
 import { groupKey, type Membership, plainName, plainPrincipal } from "../auth/users/users-file.js";
+import { NFS_SYS } from "../wire/caller.js";
 import { parseSid } from "../wire/sid.js";
 
 /** The principal of every gRPC client where there is no `tls`. */
@@ -74,7 +75,7 @@ export class AccountCheck {
       list.flatMap((entry) => [principalOf(entry, hasDomain)].filter((each) => each !== entry)),
     );
     return [...entries].flatMap((entry) => {
-      if (added.has(entry) || this.principals.has(entry)) return [];
+      if (entry === NFS_SYS || added.has(entry) || this.principals.has(entry)) return [];
       const doubt = this.doubtOf(entry, entries);
       return doubt === null ? [] : [{ entry, ...doubt }];
     });

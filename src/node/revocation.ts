@@ -149,7 +149,7 @@ export class Revocation {
   private isUnexported({ id, principal }: SessionRecord, share: string): boolean {
     const peer = this.parts.core.sessions.get(id)?.peer;
     if (peer?.protocol !== "nfs") return false;
-    return this.parts.rights.exposures?.get(share)?.nfsPrincipal(peer.address) !== principal;
+    return this.parts.rights.exposures?.get(share)?.nfsExport(peer.address)?.principal !== principal;
   }
 
   private mayHave(identity: Identity, { share, grantedAccess }: v1.IHandleRecord): boolean {

@@ -102,6 +102,8 @@ const FEATURES = {
   clientAddresses: 11,
   /** An NFS export in a share definition may have `readOnly`. */
   readOnlyExports: 11,
+  /** A share may have `modes`. Its NFS exports may lack `as`, and have `squash`, `anonUid`, `anonGid` and `secure`. */
+  modes: 11,
   /** A share's definition can be dropped, and says which of its fields operators have set. */
   shareResets: 11,
   /** A directory is not renamed if an open file below it would get a path beyond the limits. */

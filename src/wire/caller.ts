@@ -1,3 +1,6 @@
+/** The principal of all clients of NFS exports without an account. No user or certificate can have it. */
+export const NFS_SYS = "nfs:sys";
+
 /** The part of a gRPC server call that identifies the caller. */
 interface AuthenticatedCall {
   getAuthContext?(): { sslPeerCertificate?: { subject?: { CN?: string | string[] } } };
@@ -11,5 +14,6 @@ export function provenName(call: unknown): string | null {
   const certificate = (call as AuthenticatedCall).getAuthContext?.().sslPeerCertificate;
   const name = certificate?.subject?.CN;
   if (certificate === undefined) return null;
-  return (Array.isArray(name) ? name[0] : name) ?? "";
+  const first = (Array.isArray(name) ? name[0] : name) ?? "";
+  return first === NFS_SYS ? "" : first;
 }

@@ -6,13 +6,6 @@ import { isIPv4 } from "node:net";
 import { ErrorCode, HoldfastError } from "./errors.js";
 import { parseNetwork } from "./networks.js";
 
-/** NFS clients in the network `from` act as the account `as`. */
-export interface NfsExport {
-  readonly from: string;
-  readonly as: string;
-  readonly readOnly?: boolean | undefined;
-}
-
 const invalid = (message: string, next: string) =>
   new HoldfastError(ErrorCode.INVALID_ARGUMENT, message, { next });
 
@@ -119,64 +112,20 @@ export function networksOf(text: string, label: string): string[] {
   return wordsOf(text).flatMap((word) => checkedNetworks(word, label));
 }
 
-function checkedNetworks(word: string, label: string): string[] {
+export function checkedNetworks(word: string, label: string): string[] {
   const networks = expandNetwork(word);
   if (networks.every(parseNetwork)) return networks;
   throw invalid(`${label}: ${JSON.stringify(word)} is not a network`, `write ${networkProblem(word.trim())}`);
 }
 
-/** An export's account can only be a user, so its name is enough. */
-export function accountOf(word: string): string {
-  const text = word.trim();
-  return text === "" || text === "anonymous" || text.includes(":") ? text : `user:${text}`;
-}
+/** The uid and gid of `nobody`. */
+export const NOBODY_ID = 65_534;
+/** The next number is -1, which means "no change" to chown(2). */
+export const POSIX_ID_MAX = 2 ** 32 - 2;
+export const POSIX_ID_WORDS = `a number from 0 to ${POSIX_ID_MAX}`;
 
-/** Why an export cannot have this account; empty if it can. NFS has no logon, at which a domain would tell an account's groups. */
-export function accountProblem(account: string): string {
-  if (account.startsWith("group:")) return "one account, not a group: write user:NAME";
-  if (/^sid:|[\\@]/.test(account))
-    return "a local user, as user:NAME: NFS has no logon that tells the groups of a domain's account";
-  return /^(user:[^\s:]([^:]*[^\s:])?|anonymous)$/.test(account) ? "" : "user:NAME, or anonymous";
-}
-
-/** The exports that one row of a form stands for. Its other fields are kept. */
-export function exportsOfRow({ from, as, readOnly, ...others }: NfsExport, label: string): NfsExport[] {
-  const networks = checkedNetworks(from, label);
-  const account = accountOf(as);
-  if (account === "") throw invalid(`${label}: ${from.trim()} has no account`, "name a user, or anonymous");
-  const problem = accountProblem(account);
-  if (problem !== "")
-    throw invalid(`${label}: ${JSON.stringify(as)} cannot be an export's account`, `name ${problem}`);
-  // Members of earlier releases know no `readOnly`, so false is left out.
-  return networks.map((each) => ({ from: each, as: account, ...others, ...(readOnly && { readOnly }) }));
-}
-
-/** A user's name may have commas and spaces in it, so they separate only before what begins an export. */
-const BEFORE_EXPORT = /(?<![\s,])[\s,]+(?=[^\s,=()]+\s*(?:\([^()]*\)\s*)?=|\d+\.\d+\.\d+\.\d+|$)/;
-
-/** `NETWORK=ACCOUNT` or, as in exports(5), `NETWORK(ro)=ACCOUNT`; several are separated by commas or spaces. */
-export function exportsOf(text: string, label: string): NfsExport[] {
-  if (/^(|-|none)$/.test(text.trim())) return [];
-  return text
-    .trim()
-    .split(BEFORE_EXPORT)
-    .filter((word) => word !== "")
-    .flatMap((word) => {
-      const [, from, options = "", as] = /^([^=()]+)(?:\(([^()]*)\)\s*)?=(.+)$/s.exec(word) ?? [];
-      if (from === undefined || as === undefined)
-        throw invalid(
-          `${label} ${word} is not NETWORK=ACCOUNT`,
-          "write for example 192.0.2.0/24=user:anna, or 192.0.2.0/24(ro)=user:anna for read-only",
-        );
-      const given = wordsOf(options);
-      const unknown = given.find((option) => option !== "ro" && option !== "rw");
-      if (unknown !== undefined)
-        throw invalid(`${label}: an export has no option ${unknown}`, "write (ro), (rw) or no options");
-      if (new Set(given).size > 1) throw invalid(`${label}: ${word} has both ro and rw`, "remove one");
-      return exportsOfRow({ from, as, readOnly: given.includes("ro") }, label);
-    });
-}
-
-export function exportText({ from, as, readOnly }: NfsExport): string {
-  return `${from}${readOnly ? "(ro)" : ""}=${as}`;
+/** A uid or gid. */
+export function posixIdOf(text: string, label: string): number {
+  if (/^\s*\d+\s*$/.test(text) && Number(text) <= POSIX_ID_MAX) return Number(text);
+  throw invalid(`${label}: ${JSON.stringify(text)} is not a uid or gid`, `write ${POSIX_ID_WORDS}`);
 }

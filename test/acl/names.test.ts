@@ -27,7 +27,7 @@ describe("names on a share with ACLs", () => {
       isConfigured: () => false,
       isOperator: (name: string) => name === "operator",
       mayUse: () => true,
-      hasAcls: (share: string) => share === "office",
+      hasFilePermissions: (share: string) => share === "office",
     };
     const shownTo = (name: string, share: string) => {
       const view = new View(new Subject(name, "", policy), () => ["office", "plain"]);

@@ -110,7 +110,7 @@ describe("NFS exports", () => {
     let world: SmbWorld;
     let rights: Rights;
     let admin: UsersAdmin;
-    const principal = () => rights.exposures?.get("demo")?.nfsPrincipal(ADDRESS) ?? null;
+    const principal = () => rights.exposures?.get("demo")?.nfsExport(ADDRESS)?.principal ?? null;
 
     class NfsClient extends PosixClient {
       override dial({ node }: TestNode): void {

@@ -1,13 +1,12 @@
 import assert from "node:assert/strict";
 import { HoldfastError } from "../../src/wire/errors.js";
+import { exportsOf, exportText } from "../../src/wire/export-entries.js";
 import { duration, size } from "../../src/wire/format.js";
 import { parseNetwork } from "../../src/wire/networks.js";
 import {
   booleanOf,
   bytesOf,
   entriesOf,
-  exportsOf,
-  exportText,
   listOf,
   listText,
   millisecondsOf,
@@ -89,10 +88,8 @@ describe("typed values", () => {
       "::/0=anonymous",
     ]);
     for (const text of [
-      LAN,
-      `::1=a, ${LAN}`,
       `${LAN}(ro,rw)=a`,
-      `${LAN}(ro,sync)=a`,
+      `${LAN}(ro,all_squash)=a`,
       `${LAN}=group:a`,
       "nas=a",
       `${LAN}=a ::1=`,

@@ -1,3 +1,4 @@
+import { NFS_SYS } from "../../wire/caller.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { limits } from "../../wire/limits.js";
 import { parseSid } from "../../wire/sid.js";
@@ -258,6 +259,7 @@ function parseLine(raw: string, at: number): Line | null {
   // A principal has a colon of its own.
   const principal = principals.join(":");
   if (Buffer.byteLength(principal) > limits.labelBytesMax) reject(at, "the principal is too long");
+  if (principal === NFS_SYS) reject(at, `the principal ${NFS_SYS} is reserved for NFS clients`);
   const ntHash = nt === "*" ? null : Buffer.from(nt, "hex");
   return {
     kind: "account",

@@ -2,7 +2,8 @@ import { isDeepStrictEqual } from "node:util";
 import { askAny } from "../../admin/ask.js";
 import { applyShareChange, settingOf, shareValue } from "../../admin/shares.js";
 import type { NfsExports } from "../../node/schema/nfs.js";
-import { exportText, listText } from "../../wire/typed-values.js";
+import { exportText } from "../../wire/export-entries.js";
+import { listText } from "../../wire/typed-values.js";
 import { type CliContext, usageError } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { type Column, printResponse, printListing } from "../output.js";
@@ -28,6 +29,7 @@ interface Row {
     readonly writers?: string[];
     readonly networks?: string[];
     readonly nfs?: NfsExports;
+    readonly modes?: boolean;
     readonly encrypt?: boolean;
     readonly hidden?: boolean;
   };
@@ -52,7 +54,7 @@ const RARE_COLUMNS: readonly Column<Row>[] = [
   {
     title: "OPTIONS",
     show: ({ settings }) =>
-      (["encrypt", "hidden"] as const).filter((field) => settings[field]).join(" ") || "-",
+      (["modes", "encrypt", "hidden"] as const).filter((field) => settings[field]).join(" ") || "-",
   },
 ];
 

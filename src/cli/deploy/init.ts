@@ -155,7 +155,7 @@ export async function init(
   };
   const exported = shares
     .flatMap((share) => share.nfs ?? [])
-    .flatMap(({ as }) => /^user:(.*)/s.exec(as)?.[1] ?? []);
+    .flatMap(({ as = "" }) => /^user:(.*)/s.exec(as)?.[1] ?? []);
   const passwords = [...new Set([ADMIN, ...exported])].map(
     (name) => `  holdfast users passwd ${quoted(name)}`,
   );

@@ -3,7 +3,7 @@ import { chownSync, chmodSync, mkdirSync, rmdirSync } from "node:fs";
 import { dirname } from "node:path";
 import type { NodeConfig } from "../../node/config.js";
 import { LOCAL_TYPES } from "../../vfs/local-storage.js";
-import { openRootWarning, shareMode } from "../../vfs/shares/open-root.js";
+import { filePermissionsOf, openRootWarning, shareMode } from "../../vfs/shares/open-root.js";
 import { quoted } from "../../wire/shell.js";
 import { type Account, asUser, type Change } from "./changes.js";
 import type { Site } from "./plan.js";
@@ -19,17 +19,21 @@ const MOUNT_IT = "mount the shared storage there, as in docs/operating/storage.m
 /** Throws unless the storage is mounted and open to the account. Returns the creation of the shares' missing directories. */
 export function shareDirectories({ shares }: NodeConfig, site: Site, account: Account): Change[] {
   nearestDirectory(site.mount, site, account);
-  return shares.flatMap(({ path, acls }) => {
+  return shares.flatMap(({ path, ...share }) => {
     const nearest = nearestDirectory(path, site, account);
-    return nearest === path ? [] : [creation(path, nearest, shareMode(acls ?? false), account)];
+    return nearest === path
+      ? []
+      : [creation(path, nearest, shareMode(filePermissionsOf(share) !== undefined), account)];
   });
 }
 
-/** Warnings about shares with ACLs whose directories exist and let others in. `install` does not change the operator's modes. */
+/** Warnings about shares with ACLs or modes whose directories exist and let others in. `install` does not change the operator's modes. */
 export function openShares({ shares }: NodeConfig, account: Account): string[] {
-  return shares.flatMap(({ name, path, acls }) => {
-    const mode = acls ? tryAs(account, "stat", "--format=%a", `${path}/.`).stdout.trim() : "";
-    const warning = mode === "" ? null : openRootWarning(name, path, Number.parseInt(mode, 8));
+  return shares.flatMap(({ name, path, ...share }) => {
+    const kind = filePermissionsOf(share);
+    if (kind === undefined) return [];
+    const mode = tryAs(account, "stat", "--format=%a", `${path}/.`).stdout.trim();
+    const warning = mode === "" ? null : openRootWarning(name, path, kind, Number.parseInt(mode, 8));
     return warning === null ? [] : `warning: ${warning}`;
   });
 }

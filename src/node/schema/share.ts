@@ -55,6 +55,12 @@ export const shareSchema = z.strictObject({
     .describe(
       "Gives files owners and Windows ACLs, enforced for all protocols within `users` and `writers`. Needs extended attributes. Set it alike on all nodes.",
     ),
+  modes: z
+    .boolean()
+    .optional()
+    .describe(
+      "Enforces each file's owner, group and mode as Linux does, for all protocols within `users` and `writers`. Not with `acls`. Needs extended attributes. Set it alike on all nodes.",
+    ),
   accessBasedEnumeration: z
     .boolean()
     .optional()
@@ -168,6 +174,7 @@ export const TAKES_EFFECT: Readonly<Record<ShareField, keyof typeof EFFECTS>> = 
   acceptIncoherent: "restart",
   acceptOverlap: "restart",
   acls: "restart",
+  modes: "restart",
   accessBasedEnumeration: "restart",
   acceptSambaAcls: "restart",
   users: "reload",

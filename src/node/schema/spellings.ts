@@ -1,15 +1,7 @@
 /** The schemas know one spelling of each value, which is what nodes store and compare. This gives it to what people have written. */
 import { z } from "zod";
-import {
-  accountOf,
-  booleanOf,
-  entriesOf,
-  expandNetwork,
-  exportsOf,
-  listOf,
-  numberOf,
-  wordsOf,
-} from "../../wire/typed-values.js";
+import { accountOf, exportsOf } from "../../wire/export-entries.js";
+import { booleanOf, entriesOf, expandNetwork, listOf, numberOf, wordsOf } from "../../wire/typed-values.js";
 import { network, principalEntry } from "./fields.js";
 import { exportSchema } from "./nfs.js";
 import { bare, fieldsOf, isMapping } from "./structure.js";
@@ -44,8 +36,9 @@ function respelledList(element: z.core.$ZodType, value: unknown, field: string):
     const result = respelled(element, item);
     if (element !== exportSchema || !isMapping(result)) return [result];
     const { from, as } = result;
-    if (typeof from !== "string" || typeof as !== "string") return [result];
-    return expandNetwork(from).map((each) => ({ ...result, from: each, as: accountOf(as) }));
+    if (typeof from !== "string") return [result];
+    const account = typeof as === "string" ? { as: accountOf(as) } : {};
+    return expandNetwork(from).map((each) => ({ ...result, from: each, ...account }));
   });
 }
 

@@ -1,8 +1,10 @@
 /** What the entries of a share's `nfs` mean, and which of them are likely mistakes. */
 import type { Identity } from "../../auth/identity.js";
 import type { User } from "../../auth/users/users-file.js";
+import { NFS_SYS } from "../../wire/caller.js";
+import type { ExportEntry } from "../../wire/export-entries.js";
 import { Networks, parseNetwork } from "../../wire/networks.js";
-import { listText, type NfsExport } from "../../wire/typed-values.js";
+import { listText } from "../../wire/typed-values.js";
 import { ANONYMOUS } from "../principals.js";
 import type { Share } from "./share-catalog.js";
 import { rightsOf } from "./share-settings.js";
@@ -36,7 +38,11 @@ export function exportWarnings(
         shadowOf(each, exports.slice(0, i)) ||
         singleHostDoubt(each.from) ||
         outsideDoubt(share, each) ||
-        (users ? accountDoubt(share, each, users) : "");
+        (each.as === undefined
+          ? authSysDoubt(share, each)
+          : users
+            ? accountDoubt(share, each.as, users)
+            : "");
       return why === "" ? [] : [`the NFS export to ${each.from} ${why}`];
     });
     for (const network of share.networks ?? [])
@@ -54,7 +60,7 @@ function isPartOf(inner: string, outer: string): boolean {
   );
 }
 
-function shadowOf({ from }: NfsExport, earlier: readonly NfsExport[]): string {
+function shadowOf({ from }: ExportEntry, earlier: readonly ExportEntry[]): string {
   const wider = earlier.find((each) => isPartOf(from, each.from));
   return wider === undefined ? "" : `is never used: ${wider.from} comes first`;
 }
@@ -68,13 +74,21 @@ function singleHostDoubt(address: string): string {
 }
 
 /** An export to all stands for two, of which `networks` may well admit one. */
-function outsideDoubt({ networks }: Share, { from }: NfsExport): string {
+function outsideDoubt({ networks }: Share, { from }: ExportEntry): string {
   if (networks === undefined || (from.endsWith("/0") && networks.length > 0)) return "";
   if (networks.some((network) => isPartOf(from, network) || isPartOf(network, from))) return "";
   return `serves nobody: it is outside the share's networks (${listText(networks)})`;
 }
 
-function accountDoubt(share: Share, { as }: NfsExport, users: ExportUsers): string {
+function authSysDoubt({ modes, users, writers }: Share, { readOnly }: ExportEntry): string {
+  if (!modes) return "serves nobody until modes is in effect";
+  if (users?.includes(NFS_SYS) === false) return `serves nobody: ${NFS_SYS} is not among the share's users`;
+  return !readOnly && writers?.includes(NFS_SYS) === false
+    ? `is read-only: ${NFS_SYS} is not among the share's writers`
+    : "";
+}
+
+function accountDoubt(share: Share, as: string, users: ExportUsers): string {
   const principal = principalOfAccount(as, users.find);
   if (principal === null) return `serves nobody: ${as} is disabled, or not in ${users.source}`;
   const right = rightsOf([share])?.(users.identityOf(principal), share.name);

@@ -4,6 +4,7 @@ import { ShareOwnership, type ShareRegister } from "../../vfs/shares/share-owner
 import type { FileIdRegister } from "../../vfs/shares/file-ids.js";
 import { ShareMonitor } from "../../vfs/shares/monitor.js";
 import { mountWith } from "../../vfs/shares/mounts.js";
+import { filePermissionsOf } from "../../vfs/shares/open-root.js";
 import { hasExactTimes } from "../../vfs/exact-times.js";
 import { sambaAclRejection } from "../../vfs/shares/samba-acls.js";
 import { openShare } from "../../vfs/open-share.js";
@@ -85,8 +86,8 @@ export function monitorFactory(parts: ShareParts): (share: Share) => ShareMonito
       get acceptIncoherent() {
         return current().acceptIncoherent ?? false;
       },
-      get hasAcls() {
-        return current().acls ?? false;
+      get filePermissions() {
+        return filePermissionsOf(current());
       },
       contentRejection: async () => (await parts.located?.(opened)) || sambaAclRejection(path, current()),
     });

@@ -3,6 +3,7 @@ import { isAbsolute } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { isWithin } from "../../runtime/is-within.js";
 import { leavesSnapshot, snapshotPattern, subjectOf } from "../../vfs/snapshot-pattern.js";
+import { withoutDefaults } from "../../wire/export-entries.js";
 import type { v1 } from "../../wire/index.js";
 import { checkShares, type NodeConfig } from "../config.js";
 import { problemOf } from "../schema/problems.js";
@@ -95,7 +96,7 @@ export function differences(a: Share, b: Share, fields: readonly ShareField[]): 
   const meaning = (share: Share, field: ShareField): unknown => {
     const value = share[field];
     if (isDefault(share, field)) return undefined;
-    if (field === "nfs") return share.nfs?.map((each) => ({ ...each, readOnly: !!each.readOnly }));
+    if (field === "nfs") return share.nfs?.map(withoutDefaults);
     return Array.isArray(value) ? new Set<unknown>(value) : value;
   };
   return fields.filter((field) => !isDeepStrictEqual(meaning(a, field), meaning(b, field)));

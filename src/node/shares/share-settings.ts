@@ -6,6 +6,7 @@ import type { AclMode, ShareRight } from "../../filenode/api.js";
 import type { Replica } from "../../replica/api.js";
 import type { Runtime } from "../../runtime/index.js";
 import { supports } from "../../state/index.js";
+import { withoutDefaults } from "../../wire/export-entries.js";
 import type { v1 } from "../../wire/index.js";
 import type { NodeConfig } from "../config.js";
 import { fieldsWith } from "../schema/share.js";
@@ -112,7 +113,11 @@ export function aclModeOf(share: Share | undefined): AclMode {
 
 /** Tells whether two nodes would judge alike; empty where everybody may do everything. */
 export function rightsDigest(shares: readonly Share[]): string {
-  if (rightsOf(shares) === undefined && !shares.some((share) => share.acls || hasExposure(share))) return "";
+  if (
+    rightsOf(shares) === undefined &&
+    !shares.some((share) => share.acls || share.modes || hasExposure(share))
+  )
+    return "";
   const sorted = (names: readonly string[] | undefined) => names && [...new Set(names)].sort();
   const rules = [...shares]
     .sort((a, b) => (a.name < b.name ? -1 : 1))
@@ -121,9 +126,10 @@ export function rightsDigest(shares: readonly Share[]): string {
       sorted(share.users),
       sorted(share.writers),
       ...(share.acls ? [aclModeOf(share)] : []),
+      ...(share.modes ? ["modes"] : []),
       ...(hasExposure(share) ? [[sorted(share.networks), !!share.encrypt, !!share.hidden]] : []),
       // In their order: the first that matches counts.
-      ...(share.nfs ?? []).map(({ from, as, readOnly }) => ({ from, as, readOnly: readOnly || undefined })),
+      ...(share.nfs ?? []).map(withoutDefaults),
     ]);
   return createHash("sha256").update(JSON.stringify(rules)).digest("hex").slice(0, 16);
 }

@@ -22,7 +22,14 @@ import { isInUse } from "./served-shares.js";
 import { idleShareSettings } from "./unapplied.js";
 import { problemOf } from "../schema/problems.js";
 import { fieldsWith, shareSchema } from "../schema/share.js";
-import { CHANGED, definedShare, REMOVED, type Share, snapshotsRejection } from "./share-catalog.js";
+import {
+  CHANGED,
+  definedShare,
+  differences,
+  REMOVED,
+  type Share,
+  snapshotsRejection,
+} from "./share-catalog.js";
 import { settingsOf } from "./share-settings.js";
 
 /** What the calls about shares stand on. */
@@ -92,6 +99,9 @@ class SharesAdmin {
       !supports(replica.state.cluster(), "readOnlyExports")
     )
       throw notNow(`share ${name}: some nodes are too old for read-only exports`, "holdfast upgrade");
+    const usesModes = share?.modes !== undefined || share?.nfs?.some((each) => "secure" in each);
+    if (usesModes && !supports(replica.state.cluster(), "modes"))
+      throw notNow(`share ${name}: some nodes are too old for modes and secure exports`, "holdfast upgrade");
     const warnings =
       share === undefined
         ? []
@@ -304,7 +314,7 @@ class SharesAdmin {
   /** ACLs must not silently lose their effect. Other changes leave the storage alone, which may hang. */
   private async checkAcls(share: Share, next: string): Promise<void> {
     const before = this.all.find(({ name }) => name === share.name);
-    if (before && before.acls === share.acls && before.acceptSambaAcls === share.acceptSambaAcls) return;
+    if (before && differences(before, share, ["acls", "modes", "acceptSambaAcls"]).length === 0) return;
     const why = await sambaAclRejection(share.path, share);
     if (why !== "") throw notNow(`share ${share.name}: ${why}`, next);
   }

@@ -10,7 +10,7 @@ import type { ShareOwnership } from "./share-ownership.js";
 import { agreeOnFileIds, type FileIdRegister } from "./file-ids.js";
 import { type Mount, mayCache, mountAdvice, mountProblem } from "./mounts.js";
 import { renewNodeDirectory } from "./node-directory.js";
-import { openRootWarning } from "./open-root.js";
+import { type FilePermissions, openRootWarning } from "./open-root.js";
 import { CoherenceProbe } from "./coherence-probe.js";
 import { tryStorage } from "./trial.js";
 import { OthersWatch } from "./watch-others.js";
@@ -41,7 +41,7 @@ export interface ShareMonitorEnv {
   readonly budget: ThreadBudget;
   /** The operator accepts that several nodes serve a mount that is not coherent. */
   readonly acceptIncoherent: boolean;
-  readonly hasAcls?: boolean;
+  readonly filePermissions?: FilePermissions | undefined;
   /**
    * Why what the directory holds forbids serving it; empty if nothing does. Asked each time a directory is
    * opened for use.
@@ -236,8 +236,9 @@ export class ShareMonitor {
         const { node, runtime } = this.env;
         this.nodeDirectory = await renewNodeDirectory(this.vfs, this.mount, node, runtime.clock.wallMs());
         await this.coherence.exchange(this.vfs, this.env.nodes(), this.incoherence() !== "");
-        const root = this.env.hasAcls ? await this.vfs.stat("", { bare: true }) : null;
-        this.warning = root && openRootWarning(this.share, this.path, root.mode);
+        const kind = this.env.filePermissions;
+        const root = kind && (await this.vfs.stat("", { bare: true }));
+        this.warning = kind && root ? openRootWarning(this.share, this.path, kind, root.mode) : null;
       } else this.place = "";
     } catch (thrown) {
       // The canary checks whether storage in use responds. The next probe reopens it: the open root may be

@@ -2,11 +2,26 @@ import { quoted } from "../../wire/shell.js";
 
 const OTHERS_ENTER = 0o011;
 
-/** The mode of a new directory for a share. */
-export const shareMode = (hasAcls: boolean): number => (hasAcls ? 0o700 : 0o755);
+/** What decides about each file of a share, in words; undefined if only its `users` and `writers` count. */
+export function filePermissionsOf(share: {
+  readonly acls?: boolean | undefined;
+  readonly modes?: boolean | undefined;
+}): FilePermissions | undefined {
+  return share.acls ? "ACLs" : share.modes ? "modes" : undefined;
+}
 
-/** Local users pass no ACL. The warning for a share with ACLs whose directory has this mode; null if only its owner may enter. */
-export function openRootWarning(share: string, path: string, mode: number): string | null {
+export type FilePermissions = "ACLs" | "modes";
+
+/** The mode of a new directory for a share. */
+export const shareMode = (hasFilePermissions: boolean): number => (hasFilePermissions ? 0o700 : 0o755);
+
+/** Local users pass no check of the node. The warning for a share whose directory has this mode; null if only its owner may enter. */
+export function openRootWarning(
+  share: string,
+  path: string,
+  kind: FilePermissions,
+  mode: number,
+): string | null {
   if ((mode & OTHERS_ENTER) === 0) return null;
-  return `share ${share} has ACLs, but its directory has mode ${mode.toString(8)}: local users reach its files past them. Next: chmod 700 ${quoted(path)}`;
+  return `share ${share} has ${kind}, but its directory has mode ${mode.toString(8)}: local users reach its files past them. Next: chmod 700 ${quoted(path)}`;
 }

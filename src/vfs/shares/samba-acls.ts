@@ -8,6 +8,7 @@ const ENTRIES_MAX = 1_000;
 /** The settings of a share that concern ACLs. */
 export interface AclSettings {
   readonly acls?: boolean | undefined;
+  readonly modes?: boolean | undefined;
   readonly acceptSambaAcls?: boolean | undefined;
 }
 
@@ -17,11 +18,11 @@ export interface AclSettings {
  */
 export async function sambaAclRejection(
   root: string,
-  { acls, acceptSambaAcls }: AclSettings = {},
+  { acls, modes, acceptSambaAcls }: AclSettings = {},
 ): Promise<string> {
-  if (acls) return storageRejection(root);
+  if (acls) return storageRejection(root, "acls");
   const name = acceptSambaAcls ? null : await firstWithAcl(root);
-  if (name === null) return "";
+  if (name === null) return modes ? storageRejection(root, "modes") : "";
   return (
     `${name === "." ? "its root" : JSON.stringify(name)} has a Windows ACL, which this share would not enforce. ` +
     "Set acls: true for the share (after holdfast import files, if Samba wrote it), " +
@@ -29,11 +30,11 @@ export async function sambaAclRejection(
   );
 }
 
-async function storageRejection(root: string): Promise<string> {
+async function storageRejection(root: string, setting: string): Promise<string> {
   const system = await extendedAttributes();
-  if (system === null) return "acls: true needs the optional package koffi";
+  if (system === null) return `${setting}: true needs the optional package koffi`;
   if (await system.areKept(root)) return "";
-  return "acls: true needs extended attributes (user.*), and this storage or mount keeps none";
+  return `${setting}: true needs extended attributes (user.*), and this storage or mount keeps none`;
 }
 
 async function firstWithAcl(root: string): Promise<string | null> {

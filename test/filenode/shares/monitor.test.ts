@@ -53,7 +53,7 @@ describe("the keeper of a share", () => {
       fileIds: { fileIds: () => null, choose: async () => {} },
       budget: new ThreadBudget(8),
       acceptIncoherent,
-      hasAcls: node === "with-acls",
+      filePermissions: node === "with-acls" ? "ACLs" : undefined,
     });
     monitors.push(monitor);
     await monitor.start();
