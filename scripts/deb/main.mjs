@@ -148,7 +148,7 @@ function addControl() {
     Depends: `${libraries()}, passwd, procps`,
     // keepalived does not start without a configuration.
     Recommends: "keepalived, curl",
-    Suggests: "ceph-fuse, ceph-common, glusterfs-server, nftables, winbind, libgssapi-krb5-2",
+    Suggests: "ceph-fuse, ceph-common, glusterfs-server, iproute2, nftables, winbind, libgssapi-krb5-2",
     Section: "net",
     Priority: "optional",
     Description: [

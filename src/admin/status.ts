@@ -73,6 +73,7 @@ function rowOf(response: Response<v1.INodeState> & { readonly name: string }) {
     virtualIp: state.virtualIp || null,
     holdsVirtualIp: state.holdsVirtualIp === true,
     warnings: state.warnings ?? [],
+    notes: state.notes ?? [],
     /** Null for a node without a domain. */
     domain: domainOf(state),
     /** Null unless failovers are paused. */

@@ -166,7 +166,7 @@ export class CephCli {
     return Date.parse(until) || 0;
   }
 
-  private async json<T>(schema: z.ZodType<T>, ...words: string[]): Promise<T> {
+  async json<T>(schema: z.ZodType<T>, ...words: string[]): Promise<T> {
     const text = await this.ceph(...words);
     try {
       return schema.parse(JSON.parse(text));

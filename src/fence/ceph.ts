@@ -1,7 +1,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { callLater } from "../vfs/system-call.js";
 import { CEPH_CAPS_QUOTED, CephCli, type CephSettings, type Rank, type Session } from "./ceph-cli.js";
-import { colocated } from "./colocation.js";
+import { cephLayout } from "./ceph-layout.js";
+import type { Layout } from "./colocation.js";
 import type { Run } from "./program.js";
 import { type StorageFence, Unfenceable } from "./storage-fence.js";
 
@@ -30,7 +31,7 @@ export function cephFence(
   timeoutMs: number,
   read: ReadAttribute = readAttribute,
 ): StorageFence {
-  return new CephFence(new CephCli(settings, run, timeoutMs), settings.user, timeoutMs, read);
+  return new CephFence(new CephCli(settings, run, timeoutMs), settings, timeoutMs, read);
 }
 
 /**
@@ -47,7 +48,7 @@ class CephFence implements StorageFence {
 
   constructor(
     private readonly ceph: CephCli,
-    private readonly user: string,
+    private readonly settings: CephSettings,
     private readonly timeoutMs: number,
     private readonly read: ReadAttribute,
   ) {}
@@ -78,7 +79,7 @@ class CephFence implements StorageFence {
     return `${cluster}/${id}/${session.fileSystem}/${session.address}`;
   };
 
-  async check(identity: string, hosts: readonly string[] = []): Promise<string[]> {
+  async check(identity: string): Promise<string[]> {
     const { id, location } = await this.client(identity);
     const ranks = location === null ? [] : await this.ranksOf(location);
     if (!(await this.hasSession(id, ranks)))
@@ -88,13 +89,12 @@ class CephFence implements StorageFence {
       await this.requireMdsBlocklists(ranks);
       warnings.push(`the fence ends after an hour, and old writes can then land. ${this.grantAdvice}`);
     }
-    const shared = await colocated(await this.ceph.servers(), hosts);
-    if (shared.length > 0)
-      warnings.push(
-        `Ceph's daemons run on the cluster's hosts (${shared.join(", ")}), so clients wait for Ceph's own failover when one dies. ` +
-          "For a pause of seconds, run Ceph on other hosts",
-      );
     return warnings;
+  }
+
+  async layout(identity: string, hosts: readonly string[]): Promise<Layout | null> {
+    const { location } = await this.client(identity);
+    return location && cephLayout(this.ceph, location, hosts, this.settings.markDown ?? false);
   }
 
   async evict(identities: readonly string[]): Promise<string> {
@@ -155,7 +155,7 @@ class CephFence implements StorageFence {
   }
 
   private get grantAdvice(): string {
-    return `Let the fence's key blocklist: ceph auth caps client.${this.user} ${CEPH_CAPS_QUOTED}`;
+    return `Let the fence's key blocklist: ceph auth caps client.${this.settings.user} ${CEPH_CAPS_QUOTED}`;
   }
 
   private async hasSession(id: string, ranks: readonly Rank[]): Promise<boolean> {

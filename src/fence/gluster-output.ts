@@ -23,6 +23,14 @@ export function volumeIn(output: string): Volume {
   };
 }
 
+/** How many bricks of a set may stay silent: fewer than a client needs to write. */
+export function spare({ options }: Volume, set: readonly string[]): number {
+  const minority = Math.ceil(set.length / 2) - 1;
+  const quorum = options.get("cluster.quorum-type");
+  if (quorum === "fixed") return Math.min(minority, Number(options.get("cluster.quorum-count") ?? 1) - 1);
+  return quorum === "none" ? 0 : minority;
+}
+
 /** The clients' addresses by brick, in the output of `volume status VOLUME clients`. A brick whose host is silent is not in it. */
 export function clientsIn(output: string): Map<string, Set<string>> {
   const bricks = new Map<string, Set<string>>();

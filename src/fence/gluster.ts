@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { colocated } from "./colocation.js";
-import { clientsIn, type Volume, volumeIn } from "./gluster-output.js";
+import { glusterLayout, healWarning } from "./gluster-layout.js";
+import { clientsIn, spare, type Volume, volumeIn } from "./gluster-output.js";
 import { type Glusterd, localGlusterd } from "./glusterd.js";
 import type { Run } from "./program.js";
 import { type StorageFence, tool, Unfenceable } from "./storage-fence.js";
@@ -84,14 +84,20 @@ export function glusterFence(
         `no brick of ${volume} has a client at ${ownAddress}; set fence.gluster.address to this host's address on the storage network`,
       );
     },
-    async check(_identity, hosts = []) {
-      const present = await info();
-      requireDynamicAuth(volume, present);
-      const warnings = [
-        (await glusterd?.warning()) ?? "",
-        await bricksWarning(present, [...hosts, ownAddress]),
-      ];
-      return warnings.filter((warning) => warning !== "");
+    async check() {
+      requireDynamicAuth(volume, await info());
+      const warning = await glusterd?.warning();
+      return warning ? [warning] : [];
+    },
+    async layout(_identity, hosts, mayLock) {
+      const layout = await glusterLayout(volume, await info(), [...hosts, ownAddress]);
+      if (layout === null || !mayLock) return layout;
+      await glusterd?.untilPeersRespond(gluster);
+      const heals = await transaction("heal", "statistics", "heal-count").then(
+        (output) => healWarning(volume, output),
+        (error: Error) => [`files may wait for a heal: ${error.message}`],
+      );
+      return { ...layout, warnings: [...layout.warnings, ...heals] };
     },
     async evict(addresses) {
       const present = await changeRejected((list) => [...new Set([...list, ...addresses])]);
@@ -119,14 +125,6 @@ function requireDynamicAuth(name: string, { options }: Volume): void {
     throw new Error(`bricks would keep a rejected host: gluster volume set ${name} server.dynamic-auth on`);
 }
 
-/** How many bricks of a set may stay silent: fewer than a client needs to write. */
-function spare({ options }: Volume, set: readonly string[]): number {
-  const minority = Math.ceil(set.length / 2) - 1;
-  const quorum = options.get("cluster.quorum-type");
-  if (quorum === "fixed") return Math.min(minority, Number(options.get("cluster.quorum-count") ?? 1) - 1);
-  return quorum === "none" ? 0 : minority;
-}
-
 /** Why these addresses might still write; empty if they cannot. A silent brick may not have the new setting. */
 function unconfirmed(
   volume: Volume,
@@ -143,17 +141,4 @@ function unconfirmed(
       return `too few bricks confirm it, as ${silent.join(", ")} did not respond; see gluster volume status`;
   }
   return "";
-}
-
-async function bricksWarning(volume: Volume, hosts: readonly string[]): Promise<string> {
-  const hostOf = (brick: string) => brick.slice(0, brick.indexOf(":/"));
-  const shared = await colocated(volume.sets.flat().map(hostOf), hosts);
-  if (shared.length === 0) return "";
-  const lostWith = (set: readonly string[], host: string) =>
-    set.filter((brick) => hostOf(brick) === host).length;
-  const isFatal = volume.sets.some((set) => shared.some((host) => lostWith(set, host) > spare(volume, set)));
-  const effect = isFatal
-    ? "nothing is taken over until it is back, since the volume cannot spare its bricks. Use replica 3 on three hosts"
-    : "clients wait for the volume's network.ping-timeout";
-  return `bricks are on the cluster's hosts (${shared.join(", ")}). When one dies, ${effect}. For a pause of seconds, keep the bricks on other hosts`;
 }

@@ -5,6 +5,7 @@ import { sleep } from "../runtime/wait.js";
 import { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
 import { quoted } from "../wire/shell.js";
+import { layoutLines } from "./colocation.js";
 import { evictIfCrashed } from "./crashed-mount.js";
 import { labelOf, lastEviction } from "./evictions.js";
 import { type StorageFence, Unfenceable } from "./storage-fence.js";
@@ -28,6 +29,8 @@ const RETRY_MS = 200;
 /** What fails or warns is tried again, so that `status` follows an operator's repair. */
 const AFTER_FAILURE_MS = 10_000;
 const AFTER_WARNING_MS = 60_000;
+/** Storage on the cluster's hosts may lose a standby or gain a client at any time. */
+const AFTER_NOTE_MS = 600_000;
 
 /** A container cannot mount. Kubernetes, podman and deploy/Dockerfile set these variables; a service of systemd has neither. */
 function containerCure(node: string, env: NodeJS.ProcessEnv): string | null {
@@ -47,6 +50,8 @@ export class OwnMounts {
   private isChecking = false;
   /** For `status`: the fence works, but slowly or not for good. */
   warnings: readonly string[] = [];
+  /** For `status`: the pause to expect, if the storage runs on the cluster's hosts. */
+  notes: readonly string[] = [];
   /** What had been applied when a mount last answered. */
   private workedRevision = 0;
 
@@ -144,13 +149,19 @@ export class OwnMounts {
     const { storage, runtime, node, hosts } = this.env;
     const identity = this.current.get(label)?.identity ?? "";
     try {
-      const warnings = (await storage.check(identity, hosts)).map((text) => `fence.${storage.kind}: ${text}`);
+      const named = (text: string) => `fence.${storage.kind}: ${text}`;
+      const ofFence = await storage.check(identity);
+      const layout = await layoutLines(storage.layout(identity, hosts));
+      const warnings = [...ofFence, ...layout.warnings].map(named);
       for (const why of warnings)
         if (!this.warnings.includes(why)) runtime.log.warn({ why }, "the fence is limited");
-      if (this.warnings.length === 0) runtime.log.info({ fence: storage.kind, identity }, "the fence works");
+      if (this.warnings.length + this.notes.length === 0)
+        runtime.log.info({ fence: storage.kind, identity }, "the fence works");
       this.warnings = warnings;
+      this.notes = layout.notes.map(named);
       this.trouble("", "");
-      return warnings.length === 0 ? null : AFTER_WARNING_MS;
+      if (warnings.length > 0) return AFTER_WARNING_MS;
+      return this.notes.length > 0 ? AFTER_NOTE_MS : null;
     } catch (error) {
       this.trouble("", `${node} could not fence another node: ${(error as Error).message}`);
       return AFTER_FAILURE_MS;

@@ -1,4 +1,5 @@
 import type { Mount } from "../vfs/shares/mounts.js";
+import type { Layout } from "./colocation.js";
 import { type Run, said, TIMED_OUT } from "./program.js";
 
 /** A fence that evicts a host's mounts at the storage. Errors and warnings are one line for an operator. */
@@ -8,9 +9,14 @@ export interface StorageFence {
   identify(path: string, mount: Mount | null): Promise<string>;
   /**
    * Whether this host could evict a mount; tried, without harm, on its own. Resolves with warnings: the fence works, but
-   * slowly or not for good. `hosts` are the addresses or names of the cluster's hosts.
+   * slowly or not for good.
    */
-  check(identity: string, hosts?: readonly string[]): Promise<string[]>;
+  check(identity: string): Promise<string[]>;
+  /**
+   * Null unless the storage runs on the cluster's `hosts`, which are addresses or names. `mayLock` allows queries that take a
+   * lock of the storage, and so could delay a fence.
+   */
+  layout(identity: string, hosts: readonly string[], mayLock?: boolean): Promise<Layout | null>;
   /** Resolves with what it did, once the storage shows that these mounts can write no more. */
   evict(identities: readonly string[]): Promise<string>;
   /** For a fence that would keep the host's next mount out as well. */

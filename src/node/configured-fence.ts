@@ -4,6 +4,7 @@ import { parseAddress } from "../wire/address.js";
 import type { NodeConfig } from "./config.js";
 import type { Finding } from "./preflight/share.js";
 import { cephFence } from "../fence/ceph.js";
+import { layoutLines } from "../fence/colocation.js";
 import { glusterFence } from "../fence/gluster.js";
 import { type Run, runProgram } from "../fence/program.js";
 import type { StorageFence } from "../fence/storage-fence.js";
@@ -42,15 +43,20 @@ export async function checkFence(config: NodeConfig): Promise<Finding[]> {
   try {
     const identities = new Set<string>();
     for (const { path } of config.shares) identities.add(await fence.identify(path, await mountOf(path)));
-    const warnings = new Set<string>();
-    for (const identity of identities)
-      for (const warning of await fence.check(identity, hostsOf(config))) warnings.add(warning);
+    const [notes, warnings] = [new Set<string>(), new Set<string>()];
+    for (const identity of identities) {
+      for (const warning of await fence.check(identity)) warnings.add(warning);
+      const layout = await layoutLines(fence.layout(identity, hostsOf(config), true));
+      for (const note of layout.notes) notes.add(note);
+      for (const warning of layout.warnings) warnings.add(warning);
+    }
     return [
       {
         check,
         result: "ok",
         text: `can evict; the storage knows this host as ${[...identities].join(", ")}`,
       },
+      ...[...notes].map((text): Finding => ({ check, result: "ok", text })),
       ...[...warnings].map((text): Finding => ({ check, result: "warn", text })),
     ];
   } catch (error) {

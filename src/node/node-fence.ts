@@ -81,6 +81,10 @@ export class NodeFence {
     return this.mounts?.warnings ?? [];
   }
 
+  notes(): readonly string[] {
+    return this.mounts?.notes ?? [];
+  }
+
   close(): void {
     this.selfFence.close();
     this.launcher.close();

@@ -27,6 +27,7 @@ export interface NodeView
     | "shareDoubts"
     | "stuckOperations"
     | "warnings"
+    | "notes"
     | "shareStates"
     | "needsAddress"
   > {
@@ -102,6 +103,7 @@ export function nodeState(view: NodeView): v1.INodeState {
     certificateDaysLeft: view.certificates?.daysLeft() ?? 0,
     shares: view.shareStates().map((state) => ({ ...state, nfs: exported.has(state.name ?? "") })),
     warnings: [...view.warnings()],
+    notes: [...view.notes()],
     ...clientAddresses(config),
     domain: domainState(view),
     pause: replica.state.cluster().pause ?? null,

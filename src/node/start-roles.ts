@@ -79,6 +79,8 @@ export interface Roles {
   stuckOperations(): readonly string[];
   /** What needs attention, and leaves the node healthy. */
   warnings(): readonly string[];
+  /** What an operator should know, and need not change. */
+  notes(): readonly string[];
   shareStates(): v1.IShareState[];
   shareSpace(): Promise<v1.IShareSpace[]>;
   /** The virtual IP has to stay for a moment, also at a node that stops or is drained: responses are still to go out. */
@@ -149,6 +151,7 @@ export async function startRoles(parts: RoleParts, grpc: GrpcServer): Promise<Ro
       shareDoubts: fenceProblems,
       stuckOperations: () => [],
       warnings: () => [],
+      notes: () => [],
       shareStates: () => [],
       shareSpace: async () => [],
       needsAddress: () => false,
@@ -324,6 +327,7 @@ async function startFileNode(
       ...settingDoubts(atStart),
     ],
     stuckOperations: () => stuckEffects(fileNode.core).problems,
+    notes: () => fence?.notes() ?? [],
     warnings: () => [
       ...(fence?.warnings() ?? []),
       ...rights.warnings,

@@ -33,11 +33,11 @@ start() {
   chown "$(setting SocketUser "$unit")" "$socket" && chmod "$(setting SocketMode "$unit")" "$socket"
 }
 for word; do
-  [ "$word" = --quiet ] && continue
+  [[ $word = --* ]] && continue
   unit=${word%.service}
   case $verb in
     enable) touch "$state/$unit.enabled" ;;
-    disable) rm -f "$state/$unit.enabled" ;;
+    disable) rm -f "$state/$unit.enabled" && { [ "$1" != --now ] || stop; } ;;
     reset-failed) is_active || rm -f "$state/$unit.pid" ;;
     is-enabled) [ -e "$state/$unit.enabled" ] ;;
     is-active) is_active ;;

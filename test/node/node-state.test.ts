@@ -38,6 +38,7 @@ function leaderless(more: Partial<NodeView>): NodeView {
     shareDoubts: () => [],
     stuckOperations: () => [],
     warnings: () => [],
+    notes: () => [],
     shareStates: () => [],
     users: { digest: "", problem: "", inFile: new Map() },
     rights: { digest: "", problem: "" },

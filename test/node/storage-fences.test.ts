@@ -112,13 +112,6 @@ describe("the fence for CephFS", () => {
     await assert.rejects(unlisted.fence.evict([IDENTITY]), /has not put 10.0.0.3:0\/99 on the blocklist/);
   });
 
-  it("warns if Ceph runs on the cluster's hosts", async () => {
-    const { ceph, fence } = setup();
-    assert.deepEqual(await fence.check(IDENTITY, ["10.0.0.3"]), []);
-    ceph.monitor = "10.0.0.3";
-    assert.match((await fence.check(IDENTITY, ["10.0.0.3"])).join(), /on the cluster's hosts \(10.0.0.3\)/);
-  });
-
   it("says in one line why it cannot work, and evicts nothing in another cluster", async () => {
     const { ceph, fence } = setup({ refuses: /^tell mds.b/ });
     await assert.rejects(fence.identify("/mnt/a", mount("ext4")), /\/mnt\/a is on ext4, not on CephFS/);
@@ -203,13 +196,10 @@ describe("the fence for GlusterFS", () => {
       else await assert.rejects(evicting, /too few bricks confirm it, as .*10.0.0.9:\/b did not respond/);
     });
 
-  it("warns of bricks on the cluster's hosts, and fails if bricks keep rejected clients", async () => {
+  it("fails its check if bricks keep rejected clients", async () => {
     const { volume, at } = setup("");
-    const check = async (...hosts: string[]) => (await at("10.0.0.1").check("10.0.0.1", hosts)).join();
-    assert.equal(await check("10.0.0.2"), "");
-    assert.match(await check("10.0.0.8"), /hosts \(10.0.0.8\).*network.ping-timeout/);
-    volume.layout = "3";
-    assert.match(await check("10.0.0.8"), /nothing is taken over/);
+    const check = () => at("10.0.0.1").check("10.0.0.1");
+    assert.deepEqual(await check(), []);
     volume.options = "server.dynamic-auth: off";
     await assert.rejects(check(), /set v server.dynamic-auth on/);
   });

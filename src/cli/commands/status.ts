@@ -100,7 +100,7 @@ export async function status(context: CliContext): Promise<number> {
   const open = openToAnybody(rows);
   if (open !== null) context.say(open);
   if (virtualIp?.warning) context.say(`warning: ${virtualIp.warning}`);
-  for (const line of warningsOf(rows)) context.say(line);
+  for (const line of [...linesOf(rows, "note"), ...linesOf(rows, "warning")]) context.say(line);
   if (nowhere.length > 0)
     context.say(
       `no response from ${nowhere.join(", ")}, and the cluster has no node there. Next: correct --endpoints or HOLDFAST_ENDPOINTS`,
@@ -133,11 +133,11 @@ export function degraded(rows: readonly Pick<StatusRow, "node" | "address" | "he
   return `degraded: the cluster works, but ${states.join(", ")}. Next: ${next}`;
 }
 
-/** Each warning once, with the nodes that give it. */
-function warningsOf(rows: readonly StatusRow[]): string[] {
-  return [...new Set(rows.flatMap((row) => row.warnings))].map((text) => {
-    const nodes = rows.filter((row) => row.warnings.includes(text)).map((row) => row.node);
-    return `warning: ${nodes.join(", ")}: ${text}`;
+/** Each note or warning once, with the nodes that give it. */
+function linesOf(rows: readonly StatusRow[], kind: "note" | "warning"): string[] {
+  return [...new Set(rows.flatMap((row) => row[`${kind}s`]))].map((text) => {
+    const nodes = rows.filter((row) => row[`${kind}s`].includes(text)).map((row) => row.node);
+    return `${kind}: ${nodes.join(", ")}: ${text}`;
   });
 }
 

@@ -1,5 +1,6 @@
 import { posix } from "node:path";
 import { stringify } from "yaml";
+import { MONITORS_UNIT } from "../../fence/monitor-connections.js";
 import { isWithin } from "../../runtime/is-within.js";
 import { parseAddress } from "../../wire/address.js";
 import { KEEPALIVED_CONF, keepalivedConf } from "./keepalived.js";
@@ -13,6 +14,11 @@ export const DATA = "/var/lib/holdfast";
 /** Relative to the configuration, so that it works in the bundle and in /etc. */
 export const TLS = { ca: "tls/ca.crt", cert: "tls/node.crt", key: "tls/node.key" } as const;
 export const FENCE_KEYRING = "fence.keyring";
+/** If `fence.ceph.conf` is this path, `install` writes a minimal configuration there. */
+export const FENCE_CONF = `${ETC}/fence/ceph.conf`;
+/** For `fence.ceph.markDown`: the units that close connections, and the only destinations that they accept. */
+export const MONITORS_UNITS = [MONITORS_UNIT, "holdfast-monitors@.service"] as const;
+export const MONITORS = `${ETC}/monitors`;
 export const UNITS = ["holdfast.service", "holdfast-companion.service"] as const;
 
 const REWRITTEN =

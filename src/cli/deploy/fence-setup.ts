@@ -1,13 +1,11 @@
-import { existsSync, statSync } from "node:fs";
-import { join } from "node:path";
+import { statSync } from "node:fs";
 import type { NodeConfig } from "../../node/config.js";
-import { CEPH_CAPS, CEPH_CAPS_QUOTED } from "../../fence/ceph-cli.js";
 import { mountOf } from "../../node/configured-fence.js";
 import { usesLocalGlusterd } from "../../fence/gluster.js";
 import { GLUSTERD_SOCKET } from "../../fence/glusterd.js";
 import { glusterCaches } from "../../node/preflight/gluster-caches.js";
-import { FENCE_KEYRING } from "./bundle.js";
-import { type Account, type Change, file, put, systemctl } from "./changes.js";
+import { cephKey } from "./ceph-setup.js";
+import { type Account, type Change, file, systemctl } from "./changes.js";
 import { GLUSTERD_DROP_IN } from "./installed-files.js";
 import type { Site } from "./plan.js";
 import { attempt, run, unfit } from "./this-host.js";
@@ -20,31 +18,8 @@ interface Bundle {
 
 /** What lets the node's user run its built-in fence. Throws if the storage is not ready for that. */
 export async function fenceSetup(bundle: Bundle, account: Account): Promise<Change[]> {
-  return [...cephKey(bundle, account), ...(await glusterdAccess(bundle, account))];
-}
-
-/** The key with which the fence evicts, unless the bundle or the host has it. */
-function cephKey({ path, config }: Bundle, account: Account): Change[] {
-  const { user, keyring, conf } = config.fence.ceph ?? {};
-  if (keyring === undefined || existsSync(keyring) || existsSync(join(path, FENCE_KEYRING))) return [];
-  const ceph = ["ceph", "--connect-timeout=60", ...(conf === undefined ? [] : [`--conf=${conf}`])];
-  const { ok, why } = attempt([...ceph, "auth", "get", "client.admin"], {
-    stdio: ["ignore", "ignore", "pipe"],
-  });
-  if (!ok)
-    throw unfit(
-      `the fence needs a Ceph key, and this host cannot create one (${why})`,
-      `install ceph-common here; if this host has no admin key, put the output of ceph auth get-or-create client.${user} ${CEPH_CAPS_QUOTED} into the bundle as ${FENCE_KEYRING}`,
-    );
-  const apply = () => {
-    // get-or-create fails for a key with other caps, such as one of an earlier release.
-    const present = attempt([...ceph, "auth", "get", `client.${user}`]);
-    const key = present.ok
-      ? present.stdout
-      : run([...ceph, "auth", "get-or-create", `client.${user}`, ...CEPH_CAPS]);
-    put(keyring, key, 0o600, account);
-  };
-  return [{ text: `get or create the Ceph key client.${user}, as ${keyring}`, apply }];
+  const { ceph } = bundle.config.fence;
+  return ceph === undefined ? glusterdAccess(bundle, account) : cephKey(ceph, bundle.path, account);
 }
 
 /** The commands that open glusterd's socket to a group, and the drop-in that runs them at each start. */

@@ -66,11 +66,18 @@ function isEnforcing(): boolean {
   }
 }
 
-/** firewalld and ufw come first: they own the rules of nftables that they make. */
+/** Proxmox VE, firewalld and ufw come first: they own the rules of nftables that they make. */
 export function firewallNote({ ports, vrrpPeers }: Traffic, ask: Ask): string[] {
   const needs = (firewall: string, commands: readonly string[], more = "") => [
     note(`${firewall} filters this host's traffic. Unless you have opened the ports, run${more}:`, commands),
   ];
+  if (ask("pve-firewall", "status").startsWith("Status: enabled"))
+    return [
+      note(
+        "Proxmox VE filters this host's traffic. Unless you have opened the ports, add below [RULES] in /etc/pve/firewall/cluster.fw:",
+        [`IN ACCEPT -p tcp -dport ${ports.join(",")}`, ...(vrrpPeers ? ["IN ACCEPT -p 112"] : [])],
+      ),
+    ];
   if (ask("firewall-cmd", "--state").trim() === "running") {
     const flags = [
       ...ports.map((port) => `--add-port=${port}/tcp`),

@@ -12,7 +12,8 @@ import type { LocalShare } from "../local-cluster.js";
 import { shown } from "../local-directory.js";
 import { exportsFrom } from "../nfs-flag.js";
 import { quoted } from "../../wire/shell.js";
-import { ETC, FENCE_KEYRING } from "./bundle.js";
+import { ETC, FENCE_CONF, FENCE_KEYRING } from "./bundle.js";
+import { keyCommand } from "./ceph-setup.js";
 import { ClusterDirectory } from "./cluster-directory.js";
 import { addressOf, hostOf, type Resolver, systemResolver } from "./host-names.js";
 import { defaultVrrpId } from "./keepalived.js";
@@ -48,6 +49,7 @@ export interface InitOptions {
   readonly uid: number;
   readonly glusterVolume?: string;
   readonly fenceCommand?: string;
+  readonly markDown?: boolean;
   readonly refresh?: boolean;
 }
 
@@ -77,6 +79,7 @@ const OF_PLAN = [
   "dnsName",
   "glusterVolume",
   "fenceCommand",
+  "markDown",
 ] as const;
 
 /** `holdfast init`: writes a cluster directory. Contacts no host. */
@@ -140,6 +143,10 @@ export async function init(
   if (plan.hosts.length > 1 && (fence?.ceph ?? fence?.gluster ?? fence?.command) === undefined)
     context.say(
       "warning: without a fence, a dead host's files stay blocked, and its late writes can land. See docs/operating/fencing.md",
+    );
+  if (options.markDown && fence?.ceph)
+    context.say(
+      `note: with --mark-down, the fence's key can mark any OSD down and change any CephFS: see docs/operating/fencing.md. install creates the key by:\n  ${keyCommand(fence.ceph)}`,
     );
   if (plan.virtualIp !== undefined && plan.vrrp === undefined)
     context.say(
@@ -236,9 +243,12 @@ async function planOf(options: InitOptions, resolve: Resolver): Promise<Plan> {
   );
 }
 
-function fenceOf({ storage, glusterVolume, fenceCommand }: InitOptions): object | undefined {
+function fenceOf({ storage, glusterVolume, fenceCommand, markDown }: InitOptions): object | undefined {
+  if (markDown && (storage !== "ceph" || fenceCommand !== undefined))
+    throw usageError("--mark-down needs --storage ceph, without --fence-command", "leave --mark-down out");
   if (fenceCommand !== undefined) return { command: shellWords(fenceCommand, "--fence-command") };
-  if (storage === "ceph") return { ceph: { keyring: `${ETC}/${FENCE_KEYRING}` } };
+  if (storage === "ceph")
+    return { ceph: { keyring: `${ETC}/${FENCE_KEYRING}`, ...(markDown && { conf: FENCE_CONF, markDown }) } };
   if (storage !== "gluster") return undefined;
   if (glusterVolume === undefined)
     throw usageError("the fence needs the name of the volume", "add --gluster-volume NAME");

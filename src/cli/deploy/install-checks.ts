@@ -39,6 +39,8 @@ export function checkBeforeInstall(config: NodeConfig, site: Site): void {
       );
   }
   checkVirtualIp(site);
+  if (config.fence.ceph?.markDown && !attempt(["ss", "--version"]).ok)
+    throw unfit("fence.ceph.markDown needs the program ss", "apt install iproute2");
   if (config.nfs !== undefined && !existsSync(NFT)) throw unfit(`NFS needs ${NFT}`, "apt install nftables");
 }
 

@@ -3,6 +3,7 @@ import { join, relative, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { stringify } from "yaml";
 import { askOne } from "../../admin/ask.js";
+import { MONITORS_UNIT } from "../../fence/monitor-connections.js";
 import { checkConfig, type NodeConfig } from "../../node/config.js";
 import type { Finding } from "../../node/preflight/share.js";
 import { readYamlFile } from "../../node/yaml-file.js";
@@ -13,7 +14,8 @@ import { HOST_CONTEXT } from "../context-file.js";
 import { type CliContext, usageError } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { inOurWords } from "../node-config.js";
-import { ETC, FENCE_KEYRING, namedFiles, TLS, UNITS } from "./bundle.js";
+import { ETC, FENCE_KEYRING, MONITORS_UNITS, namedFiles, TLS, UNITS } from "./bundle.js";
+import { monitorFiles } from "./ceph-setup.js";
 import {
   type Account,
   applyAll,
@@ -42,7 +44,8 @@ import { completeKeepalived, KEEPALIVED_CONF, vrrpPeers } from "./keepalived.js"
 import { NFS_RULE, NFS_UNIT } from "./nfs-rule.js";
 import { checked, type Site, siteSchema } from "./plan.js";
 import { openShares, shareDirectories } from "./share-directories.js";
-import { unitWord, withLine } from "./template.js";
+import { storageSettings } from "./storage-settings.js";
+import { template, unitWord, withLine } from "./template.js";
 import { attempt, interfaceFor, requirePorts, unfit } from "./this-host.js";
 import { keepOriginalKeepalived } from "./uninstall-keepalived.js";
 
@@ -51,6 +54,7 @@ export interface InstallOptions {
   readonly user: string;
   readonly dryRun?: boolean;
   readonly overwrite?: boolean;
+  readonly tuneStorage?: boolean;
 }
 
 interface Bundle {
@@ -77,6 +81,8 @@ export async function install(context: CliContext, path: string, options: Instal
   const ofShares = shareDirectories(config, site, account);
   const isRunning = isActive(NODE_UNIT);
   if (!isRunning) await requirePorts(config, "change ports in cluster.yaml and run holdfast init --refresh");
+  const ofFence = await fenceSetup(bundle, account);
+  const settings = await storageSettings(config, bundle.path, options.tuneStorage ?? false);
   const files = fileChanges(filesOf(bundle, account));
   const { writes } = files;
   for (const line of files.differences) context.out(line);
@@ -90,9 +96,13 @@ export async function install(context: CliContext, path: string, options: Instal
     ...ofShares,
     ...(writes(KEEPALIVED) ? keepOriginalKeepalived() : []),
     ...files.changes,
-    ...(await fenceSetup(bundle, account)),
-    ...(writes(...[...UNITS, NFS_UNIT].map(unitFile)) ? [systemctl("daemon-reload")] : []),
-    ...nfsService(config, writes(RULE, unitFile(NFS_UNIT))),
+    ...ofFence,
+    ...settings.changes,
+    ...(writes(...[...UNITS, NFS_UNIT, ...MONITORS_UNITS].map(unitFile)) ? [systemctl("daemon-reload")] : []),
+    ...(config.nfs ? service(NFS_UNIT, writes(RULE, unitFile(NFS_UNIT)), "reload") : turnOff(NFS_UNIT)),
+    ...(config.fence.ceph?.markDown
+      ? service(MONITORS_UNIT, writes(unitFile(MONITORS_UNIT)))
+      : turnOff(MONITORS_UNIT)),
     // It needs the node's ports.
     ...(isRunning ? [] : [checkHost(context, account)]),
     ...service(WATCHDOG_UNIT, writes(unitFile(WATCHDOG_UNIT))),
@@ -104,7 +114,8 @@ export async function install(context: CliContext, path: string, options: Instal
   ];
   // Before the start, which may need them.
   const peers = site.virtualIp === undefined ? null : vrrpPeers(String(bundle.read(KEEPALIVED_CONF)), config);
-  for (const note of [...securityNotes(config, peers), ...openShares(config, account)]) context.say(note);
+  for (const note of [...securityNotes(config, peers), ...openShares(config, account), ...settings.notes])
+    context.say(note);
   // What is created here must be readable for the service user, whatever root's umask.
   process.umask(0o022);
   await applyAll(context, changes, options.dryRun ?? false, AGAIN);
@@ -131,6 +142,7 @@ async function readBundle(path: string): Promise<Bundle> {
 
 function filesOf(bundle: Bundle, account: Account): InstalledFile[] {
   const { config, site } = bundle;
+  const { ceph } = config.fence;
   const has = (name: string) => existsSync(join(bundle.path, name));
   const copy = (name: string) => ({ path: join(ETC, name), content: bundle.read(name), mode: 0o644 });
   const secret = (name: string) => ({ ...copy(name), mode: 0o600, owner: account });
@@ -149,10 +161,15 @@ function filesOf(bundle: Bundle, account: Account): InstalledFile[] {
     copy(TLS.cert),
     // Before the configuration that names them.
     ...[FENCE_KEYRING, ...carried].filter(has).map(secret),
+    ...(ceph ? monitorFiles(ceph, bundle.path).map((each) => text(...each)) : []),
     // A fence command may have a password. The node reads this file through its group, and cannot change it.
     { ...text(CONFIG, textOf("node.yaml")), mode: 0o640, owner: { name: "root", uid: 0, gid: account.gid } },
     { ...text(HOST_CONTEXT, stringify({ endpoints, tls: TLS })), mode: 0o600 },
     ...UNITS.map((unit) => text(unitFile(unit), unitFor(textOf(unit), account))),
+    // These come from the program, as does the script that they run.
+    ...(ceph?.markDown
+      ? MONITORS_UNITS.map((unit) => text(unitFile(unit), unitFor(template(unit), account)))
+      : []),
     ...(config.nfs === undefined
       ? []
       : [text(RULE, textOf(NFS_RULE)), text(unitFile(NFS_UNIT), textOf(NFS_UNIT))]),
@@ -162,21 +179,18 @@ function filesOf(bundle: Bundle, account: Account): InstalledFile[] {
   ];
 }
 
-/** The rule goes when NFS does. */
-function nfsService({ nfs }: NodeConfig, isStale: boolean): Change[] {
-  if (nfs !== undefined) return service(NFS_UNIT, isStale, "reload");
-  return existsSync(unitFile(NFS_UNIT)) && isActive(NFS_UNIT)
-    ? [systemctl("disable", "--now", NFS_UNIT)]
-    : [];
+/** For a unit that the configuration no longer needs. */
+function turnOff(unit: string): Change[] {
+  return existsSync(unitFile(unit)) && isActive(unit) ? [systemctl("disable", "--now", unit)] : [];
 }
 
 /** Fills in what only the host knows: where Node.js and Holdfast are, and the account. */
-function unitFor(template: string, { name, gid }: Account): string {
-  const text = template
+function unitFor(unit: string, { name, gid }: Account): string {
+  const text = unit
     .replace("ExecStart=/usr/bin/node", () => `ExecStart=${unitWord(process.execPath)}`)
     .replace(/ \/opt\/holdfast(\S+)/, (_, rest: string) => ` ${unitWord(PROGRAM + rest)}`)
     .replace("file:///opt/holdfast", () => `file://${encodeURI(PROGRAM).replaceAll("%", "%%")}`);
-  return withLine(withLine(text, "User=", name), "Group=", String(gid));
+  return withLine(withLine(withLine(text, "SocketUser=", name), "User=", name), "Group=", String(gid));
 }
 
 function checkHost(context: CliContext, account: Account): Change {

@@ -63,7 +63,23 @@ function nearestDirectory(path: string, site: Site, account: Account): string {
     throw unfit(`${path} is on ${type}, which is not shared storage`, MOUNT_IT);
   if (MOUNT_TYPES[site.storage]?.test(type) === false)
     throw unfit(`${path} is on ${type}, not on ${site.storage}`, MOUNT_IT);
+  if (site.storage === "ceph") rejectProxmoxMount(path, account);
   return path;
+}
+
+/** Mounts with one device number are one Ceph client, so this also finds a link to Proxmox's mount, or a bind mount of it. */
+function rejectProxmoxMount(path: string, account: Account): void {
+  const findmnt = (...words: string[]) =>
+    tryAs(account, "findmnt", "--noheadings", "--raw", ...words)
+      .stdout.trim()
+      .split("\n");
+  const device = findmnt("--output=MAJ:MIN", "--target", path).at(-1);
+  const found = findmnt("--output=MAJ:MIN,TARGET").find((line) => line.startsWith(`${device} /mnt/pve/`));
+  if (found !== undefined)
+    throw unfit(
+      `${path} is on Proxmox VE's own mount ${found.split(" ")[1]}, which the fence would evict`,
+      "give Holdfast a mount with its own Ceph key, as in docs/operating/storage.md",
+    );
 }
 
 /** As the account if it may write to `parent`, or else as root. */

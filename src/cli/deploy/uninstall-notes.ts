@@ -2,6 +2,7 @@
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { z } from "zod";
+import { MONITOR_SETTINGS } from "../../fence/ceph-layout.js";
 import { fenceSchema } from "../../node/schema/fence.js";
 import { readYamlFile } from "../../node/yaml-file.js";
 import { quoted } from "../../wire/shell.js";
@@ -39,11 +40,13 @@ export function dataNotes(): { kept: string[]; next: string[] } {
     audit && `the audit log ${resolve(ETC, audit.file)}`,
     user && `the user ${user}, who owns the data`,
   ];
+  const resets = Object.keys(MONITOR_SETTINGS).map((setting) => `ceph config rm mon ${setting}`);
   const next = [
     "To bring the node back with its data: holdfast install BUNDLE",
     `To remove it from a cluster that goes on, on another host: holdfast members remove ${quoted(name ?? "NAME")}`,
     fence?.ceph &&
       `All hosts share the fence's Ceph key. After the last one: ceph auth rm ${quoted(`client.${fence.ceph.user}`)}`,
+    fence?.ceph?.markDown && `Ceph keeps what --tune-storage has set. For its defaults: ${resets.join("; ")}`,
   ];
   const present = (lines: (string | false | undefined)[]) => lines.flatMap((line) => line || []);
   return { kept: present(kept), next: present(next) };

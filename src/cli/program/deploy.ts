@@ -75,6 +75,7 @@ export function addDeploy(program: Command): void {
     .option("--name <name>", "name of the cluster", "holdfast")
     .option("--uid <uid>", "uid of the service user, which owns new files", "10077")
     .option("--gluster-volume <name>", "the volume, for the fence of --storage gluster")
+    .option("--mark-down", "for Ceph on these hosts: the fence marks a dead host's OSDs and MDS down")
     .option("--fence-command <command>", "fence with this program, quoted as in a shell; {node} is replaced")
     .option("--dir <directory>", "where to write", "holdfast-cluster")
     .option("--refresh", "write the bundles again from cluster.yaml, with renewed certificates")
@@ -97,6 +98,7 @@ export function addDeploy(program: Command): void {
   })
     .option("--dry-run", "only show the changes")
     .option("--overwrite", "also replace files that were edited by hand, keeping each as FILE.old")
+    .option("--tune-storage", "also set the Ceph or GlusterFS options for storage on the cluster's own hosts")
     .option("--user <name>", "the service user; created if it does not exist", "holdfast")
     .action(
       action<[string, InstallOptions]>(async (context, bundle, flags) => {
