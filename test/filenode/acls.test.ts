@@ -9,6 +9,7 @@ import { setCrashHook } from "../../src/filenode/crash-points.js";
 import { MemoryVfs } from "../../src/testing/memory/memory-vfs.js";
 import type { StatOptions } from "../../src/vfs/api.js";
 import { access } from "../../src/wire/access.js";
+import { Attribute } from "../../src/wire/attributes.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
 import { WellKnownSid } from "../../src/wire/sid.js";
@@ -129,6 +130,18 @@ describe("ACLs in the file node", () => {
       inPassing: true,
     });
     await ben.refused(ACCESS_DENIED, { read: { handle, length: 1 } });
+  });
+
+  it("let only those who may change a directory's permissions make it read-only on the storage", async () => {
+    await setAcl("private", allow(ANNA), allow(BEN, access.all & ~access.writeDac));
+    const locks = async (client: TestClient) => {
+      const { handle = null } = await client.openFile("private", opening(access.writeAttributes));
+      await client.must({ setInfo: { handle, attributes: Attribute.READ_ONLY } });
+      const { stat } = await client.must({ stat: at("private") });
+      assert.ok((stat?.info?.attributes ?? 0) & Attribute.READ_ONLY);
+      return (await vfs.stat("private"))?.readOnly;
+    };
+    assert.deepEqual([await locks(ben), await locks(anna)], [false, true]);
   });
 
   it("deny where a descriptor is corrupt, also below it", async () => {

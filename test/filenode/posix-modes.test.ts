@@ -74,15 +74,15 @@ describe("modes that would give rights", () => {
     }
   });
 
-  it("nor does the read-only attribute of the root or of another directory, which would keep out the node", async () => {
+  it("nor does the read-only attribute of the root, which would keep out the node; that of another directory does", async () => {
     const { bob } = await start();
     mkdirSync(disk.at("d"), 0o700);
-    for (const path of ["", "d"]) {
+    for (const [path, mode] of Object.entries({ "": 0o700, d: 0o500 })) {
       const request = { desiredAccess: access.writeAttributes, disposition: v1.Disposition.OPEN };
       const { open } = await bob.must({ open: { ...at(path), ...request, wantDirectory: true } });
       await bob.must({ setInfo: { handle: open?.handle ?? null, attributes: Attribute.READ_ONLY } });
       const { stat } = await bob.must({ stat: at(path) });
-      assert.deepEqual([(stat?.info?.attributes ?? 0) & Attribute.READ_ONLY, stored(path)], [1, 0o700]);
+      assert.deepEqual([(stat?.info?.attributes ?? 0) & Attribute.READ_ONLY, stored(path)], [1, mode]);
     }
   });
 });

@@ -3,6 +3,7 @@ import { copyOf } from "../../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { access } from "../../wire/access.js";
+import { Attribute } from "../../wire/attributes.js";
 import type { NodeCore } from "../core.js";
 import { permissionsOn, resolve, type Resolved, resolveShare } from "../resolve.js";
 import { fileInfo, observed } from "../files/handles.js";
@@ -209,12 +210,30 @@ async function setEnd(core: NodeCore, call: Call, handle: OpenHandle, endOfFile:
   );
 }
 
-async function setAttributes(
+/**
+ * With `attributes`, read-only takes a directory's write bits on the storage, which keeps out all users and the nodes. That takes the
+ * right to change its permissions, and is never done to a share's root. Otherwise it is only shown, as with `basic`.
+ */
+async function withoutLockout(
   core: NodeCore,
   call: Call,
   handle: OpenHandle,
   request: v1.ISetInfoRequest,
+): Promise<v1.ISetInfoRequest> {
+  const attributes = request.attributes ?? 0;
+  if (!handle.record.directory || (attributes & Attribute.READ_ONLY) === 0) return request;
+  const { path, stat } = await mustLocate(core, handle);
+  const rights = await maximalAccess(core, call, { share: handle.share, vfs: handle.vfs, path }, stat);
+  return path !== "" && (rights & access.writeDac) !== 0 ? request : { basic: { attributes } };
+}
+
+async function setAttributes(
+  core: NodeCore,
+  call: Call,
+  handle: OpenHandle,
+  asked: v1.ISetInfoRequest,
 ): Promise<Reply> {
+  const request = await withoutLockout(core, call, handle, asked);
   const change: v1.ISetInfoRequest = {};
   if (request.attributes !== null && request.attributes !== undefined) change.attributes = request.attributes;
   else if (request.modifiedMs !== null && request.modifiedMs !== undefined)

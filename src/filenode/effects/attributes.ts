@@ -69,9 +69,9 @@ function wantedOf(change: v1.SetInfoRequest, { directory, marks = 0 }: VfsStat):
     ...attributesOf(attributes),
     marks: (attributes & HIDDEN_OR_SYSTEM) | (marks & SPARSE_FILE),
   });
-  const kept = directory ? directoryAttributesOf : ofFile;
-  if (change.change === "attributes") return kept(change.attributes ?? 0);
+  if (change.change === "attributes") return ofFile(change.attributes ?? 0);
   const { created, attributes = 0, archived } = change.basic ?? {};
+  const kept = directory ? directoryAttributesOf : ofFile;
   return {
     ...(attributes ? kept(attributes) : {}),
     ...(attributes && !directory ? { archived: archived === true } : {}),
