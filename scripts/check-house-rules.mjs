@@ -26,6 +26,7 @@ const FLOORS = {
   state: ["wire"],
   access: ["runtime", "wire"],
   acl: ["wire"],
+  modes: ["acl", "wire"],
   auth: ["runtime", "wire"],
   rpc: ["access", "runtime", "wire"],
   watchdog: ["runtime", "wire"],
@@ -35,8 +36,8 @@ const FLOORS = {
   replica: ["raft", "runtime", "state", "storage", "transport", "wire"],
   coordinator: ["access", "raft", "replica", "runtime", "state", "wire"],
   fence: ["coordinator", "replica", "runtime", "state", "vfs", "wire"],
-  filenode: ["access", "acl", "auth", "coordinator", "rpc", "runtime", "vfs", "wire"],
-  protocols: ["access", "acl", "auth", "filenode", "rpc", "runtime", "wire"],
+  filenode: ["access", "acl", "auth", "coordinator", "modes", "rpc", "runtime", "vfs", "wire"],
+  protocols: ["access", "acl", "auth", "filenode", "modes", "rpc", "runtime", "wire"],
   client: ["rpc", "runtime", "wire"],
   admin: ["client", "wire"],
   "admin-server": [

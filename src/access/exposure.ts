@@ -82,15 +82,6 @@ export class Exposure {
     return this.exports.find(({ from }) => from.includes(address))?.granted ?? null;
   }
 
-  nfsPrincipal(address: string): string | null {
-    return this.nfsExport(address)?.principal ?? null;
-  }
-
-  /** Whether that export is read-only. */
-  isNfsReadOnly(address: string): boolean {
-    return this.nfsExport(address)?.readOnly ?? false;
-  }
-
   private admits(address: string): boolean {
     const { networks, verdicts } = this;
     if (networks === null) return true;

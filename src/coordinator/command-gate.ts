@@ -53,6 +53,7 @@ const ALLOWED: { readonly [B in Body]?: (command: NonNullable<v1.ICommand[B]>) =
     labelProblem("share", c.share) ??
     bytesProblem("openOwner", c.openOwner, limits.ownerBytesMax) ??
     bytesProblem("posixAttributes", c.posixAttributes, limits.labelBytesMax) ??
+    bytesProblem("labels", c.labels, limits.labelBytesMax) ??
     bytesProblem("blob", c.blob, limits.blobBytesMax),
   reconnectHandle: (c) => onHandle(c) ?? optionalGuidProblem("createGuid", c.createGuid),
   closeHandle: (c) => onHandle(c) ?? bytesProblem("closeResult", c.closeResult, limits.replyBytesMax),
@@ -74,6 +75,7 @@ const ALLOWED: { readonly [B in Body]?: (command: NonNullable<v1.ICommand[B]>) =
     return (
       owner ??
       bytesProblem("posixAttributes", c.effect.posixAttributes, limits.labelBytesMax) ??
+      bytesProblem("labels", c.effect.labels, limits.labelBytesMax) ??
       bytesProblem("description", c.effect.description, limits.keyStateBytesMax)
     );
   },

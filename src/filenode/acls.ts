@@ -13,6 +13,7 @@ import { access } from "../wire/access.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { readDescriptor } from "../vfs/directory.js";
 import { fileOfStream, isRemoved } from "../wire/paths.js";
+import type { Entry, Permissions } from "./permissions.js";
 
 /** Substitute for a descriptor that cannot be read, or told. */
 const NOBODY: Descriptor = { control: 0, owner: null, group: null, dacl: [] };
@@ -40,16 +41,8 @@ function decodeOrDeny(value: Uint8Array): Descriptor {
   }
 }
 
-/** A file or directory that exists. */
-export interface Entry {
-  readonly path: string;
-  readonly directory: boolean;
-  /** Its attribute, if the caller has just read that. */
-  readonly stored?: Uint8Array | null | undefined;
-}
-
 /** Lives for one call. Nothing is cached for longer: another node may change a descriptor at any time. */
-export class Permissions {
+export class AclPermissions implements Permissions {
   private readonly sids: ReadonlySet<string>;
   private readonly directories = new Map<string, Promise<Descriptor>>();
 
@@ -91,7 +84,6 @@ export class Permissions {
     return own | (fromParent & grantedByParent(await this.rightsTo(parentEntry(entry.path))));
   }
 
-  /** Returns the user's rights, with those that the user `holds` already; throws ACCESS_DENIED unless they include `wanted`. */
   async check(entry: Entry, wanted: number, holds = 0, fromParent = FROM_PARENT): Promise<number> {
     const rights = (await this.rightsTo(entry, wanted, fromParent)) | holds;
     // Servers ignore SYNCHRONIZE (MS-SMB2 2.2.13.1.1).
@@ -101,7 +93,11 @@ export class Permissions {
     return rights;
   }
 
-  /** Throws ACCESS_DENIED unless the user may add this entry to its directory. */
+  /** Listing a directory shows no streams. Its right to delete must not reach what the file's other names have. */
+  checkStreamsOf(file: Entry, wanted: number, holds = 0): Promise<number> {
+    return this.check(file, wanted, holds, file.directory || file.stat?.linkCount === 1 ? access.delete : 0);
+  }
+
   async checkAdding({ path, directory }: Entry): Promise<void> {
     const parent = parentEntry(path);
     if ((await this.rightsTo(parent)) & (directory ? DirectoryRight.addSubdirectory : DirectoryRight.addFile))
@@ -110,8 +106,8 @@ export class Permissions {
   }
 
   /**
-   * The stats of a directory's entries, with null for those that the user may not see. A link shows its target's size and times, so
-   * it takes the right to a stat of that. With access-based enumeration each entry takes the right to read it.
+   * A link shows its target's size and times, so it takes the right to a stat of that.
+   * With access-based enumeration each entry takes the right to read it.
    */
   async visible(
     path: string,

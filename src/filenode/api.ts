@@ -6,6 +6,7 @@ import type { NameLog } from "../vfs/name-log.js";
 import type { Trail } from "../runtime/audit.js";
 import type { v1 } from "../wire/index.js";
 import type { ShareFeatures } from "../vfs/api.js";
+import type { Credentials } from "../modes/rules.js";
 
 export type { NodeLease } from "../runtime/api.js";
 export type { Entry } from "../vfs/name-log.js";
@@ -67,8 +68,8 @@ export interface ShareChange {
   readonly directory: boolean;
 }
 
-/** Whether a share enforces ACLs; "access-based": it also hides from listings what a user may not read. */
-export type AclMode = "off" | "on" | "access-based";
+/** Whether a share enforces ACLs; "access-based": it also hides from listings what a user may not read; "modes": it enforces modes instead. */
+export type AclMode = "off" | "on" | "access-based" | "modes";
 
 /** What a principal may do with a share. */
 export type ShareRight = "write" | "read" | "none";
@@ -95,7 +96,14 @@ export interface PeerInfo {
   readonly resumesById?: boolean;
 }
 
+/** The ids of an NFS request, after squashing. */
+export interface AuthSys extends Credentials {
+  /** The export has no account, so modes are checked against these ids. */
+  readonly isTrusted: boolean;
+}
+
 export interface CallOrigin extends Pick<PeerInfo, "address" | "ingress"> {
+  readonly authSys?: AuthSys | undefined;
   /** Called whenever the call begins to wait for other clients or calls. */
   readonly onWait?: (() => void) | undefined;
 }

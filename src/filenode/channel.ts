@@ -24,7 +24,7 @@ import type { OwnedSession, UnloggedHandle, SessionChannel } from "./sessions/se
 const LEAVING_MS = 100;
 
 /** What comes with a call beside its request. */
-type CallScope = Pick<Call, "ingress" | "trail" | "onWait">;
+type CallScope = Pick<Call, "ingress" | "trail" | "onWait" | "authSys">;
 
 /** One client connection. It serves one session; a session has one channel or several, all of them equal. */
 export class Channel implements SessionChannel {
@@ -62,18 +62,23 @@ export class Channel implements SessionChannel {
 
   private audited(
     asked: v1.IFileRequest,
-    { address, ingress, onWait }: CallOrigin,
+    { address, ingress, onWait, authSys }: CallOrigin,
     given?: Trail,
   ): Promise<v1.IFileResponse> {
     const request = withConfiguredShare(this.core, asked);
     const { audit } = this.core.options.runtime;
     const { protocol, principal, loginName } = this.peer;
     if (audit === undefined || protocol === undefined)
-      return this.respond(request, { ingress, trail: given, onWait });
+      return this.respond(request, { ingress, trail: given, onWait, authSys });
     const target = this.owned === null ? { kind: "attach" as const } : targetOf(this.owned, this, request);
     const trail = new Trail();
-    return this.respond(request, { ingress, trail, onWait }).then((response) => {
-      const client = { protocol, ...auditedUser(principal, loginName), address };
+    return this.respond(request, { ingress, trail, onWait, authSys }).then((response) => {
+      const client = {
+        protocol,
+        ...auditedUser(principal, loginName),
+        ...(authSys && { uid: authSys.uid }),
+        address,
+      };
       if (target !== null) auditCall(audit, client, { target, request, response, trail });
       return response;
     });
@@ -275,6 +280,7 @@ export class Channel implements SessionChannel {
       directories: [],
       trail: scope.trail,
       onWait: scope.onWait,
+      authSys: scope.authSys,
     };
     this.calls.set(id, call);
     return call;

@@ -11,18 +11,22 @@ import { rejectReservedAlias } from "../vfs/paths.js";
 import { copyOf } from "../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
-import type { ShareRight } from "./api.js";
+import type { AuthSys, ShareRight } from "./api.js";
 import type { NodeCore } from "./core.js";
 import type { OwnedSession } from "./sessions/sessions.js";
 import { access } from "../wire/access.js";
-import { Permissions } from "./acls.js";
+import { AclPermissions } from "./acls.js";
+import { ModePermissions } from "./modes.js";
+import { entryOf, type Permissions } from "./permissions.js";
+import { NOBODY } from "../modes/rules.js";
+import { WRITES_DATA } from "../access/table.js";
 import type { Lookup } from "./files/case-index.js";
-import { findingExpected } from "./files/expected.js";
+import { findingExpected, isElsewhere } from "./files/expected.js";
 import { type Find, findingExactly, type Followed, followLinks, parsePath } from "./files/lookup.js";
 import { blankDirectory, looksUpEachDirectory } from "./traversal.js";
 import { writeProtected } from "../vfs/previous-versions.js";
 import { limits } from "../wire/limits.js";
-import { isInSnapshot, isRoot, streamsDirectory } from "../wire/paths.js";
+import { isInSnapshot, isRoot, parentOf, streamsDirectory } from "../wire/paths.js";
 
 /** The right to a share that a call needs. */
 export type Use = "read" | "write";
@@ -36,6 +40,8 @@ export interface Caller {
   readonly trail?: Trail | undefined;
   /** The ids that the request's paths have to lead to. */
   readonly expected?: v1.IExpectedFiles | null | undefined;
+  /** See `CallOrigin`. */
+  readonly authSys?: AuthSys | undefined;
 }
 
 /** How a request names a file. */
@@ -66,6 +72,8 @@ export interface Wanted {
   readonly allowsStream?: boolean;
   /** The call only opens a handle, which may have write access even in a snapshot. */
   readonly opens?: boolean;
+  /** It may be I/O on a file that an NFS client has open, and for which it has no fitting stateid. */
+  readonly isIo?: boolean;
 }
 
 /** A path that the caller may use as it wanted. */
@@ -84,9 +92,9 @@ export interface Resolved {
    * any time. So read `core.revision` before resolving, and change nothing until the state has accepted an intent with it.
    */
   readonly vfs: Vfs;
-  /** Null on a share without ACLs. */
+  /** Null on a share without ACLs and modes. */
   readonly permissions: Permissions | null;
-  /** What the file's ACL grants the caller; everything without ACLs, and for a file that does not exist. */
+  /** What the file's ACL or mode grants the caller; everything without these, and for a file that does not exist. */
   readonly rights: number;
   /** Closes the directory before the call ends. `vfs` walks from the root afterwards. */
   close(): void;
@@ -148,10 +156,13 @@ async function resolveFile(
   wanted: Wanted,
   followsLast: boolean,
 ): Promise<Resolved> {
-  const options = core.aclMode(share) === "off" ? undefined : { withDescriptor: true };
-  const find = ignoreCase
+  const hasModes = core.aclMode(share) === "modes";
+  const options = hasModes || core.aclMode(share) === "off" ? undefined : { withDescriptor: true };
+  const unchecked = ignoreCase
     ? (path: string) => core.caseIndex.find(start, path, lookupFor(core, caller, share, wanted, options))
     : findingExactlyFor(caller, wanted, start, options);
+  const searched = hasModes ? searching(core, caller, { share, start }, wanted, unchecked) : null;
+  const find = searched?.find ?? unchecked;
   const follows = core.featuresOf(share).followSymlinks && !caller.session.record.posix;
   await rejectReservedAlias(start, file);
   for (let tries = 1; ; tries++) {
@@ -165,16 +176,15 @@ async function resolveFile(
     // Deleting or renaming what a link leads to would surprise a client that has named the link.
     const most = link === undefined ? access.all : access.all & ~access.delete;
     if (core.aclMode(share) === "off") return copyOf(found, { permissions: null, rights: most });
-    const permissions = await permissionsOn(core, caller, found);
+    const permissions = searched?.permissions ?? (await permissionsOn(core, caller, found));
     try {
-      if (stat?.directory && isStat(wanted) && looksUpEachDirectory(caller.session)) {
-        const entry = { path, directory: true, stored: stat.descriptor };
-        const rights = await permissions.rightsTo(entry, wanted.access);
+      if (!hasModes && stat?.directory && isStat(wanted) && looksUpEachDirectory(caller.session)) {
+        const rights = await permissions.rightsTo(entryOf(path, stat), wanted.access);
         const shown =
           rights & wanted.access ? stat : blankDirectory(stat, core.options.runtime.clock.wallMs());
         return { ...found, stat: shown, permissions, rights };
       }
-      const rights = most & (await authorizeFile(permissions, path, stat, wanted));
+      const rights = most & (await authorizeFile(caller, permissions, path, stat, wanted));
       return copyOf(found, { permissions, rights });
     } catch (error) {
       // It was removed between the stat and the read of its descriptor.
@@ -182,6 +192,43 @@ async function resolveFile(
       if (!isGone || tries >= core.limits.observationTriesMax) throw error;
     }
   }
+}
+
+/** Finds only names whose directories the caller may search. `permissions` are those at the last name that was found. */
+function searching(
+  core: NodeCore,
+  caller: Caller,
+  { share, start }: Pick<NamedFile, "share" | "start">,
+  { isTarget }: Wanted,
+  unchecked: Find,
+): { readonly find: Find; readonly permissions: Permissions | null } {
+  const isTrusted = !!caller.authSys?.isTrusted;
+  // As with a descriptor, the way to the file was checked when the client got its filehandle.
+  const isByFilehandle = isTrusted && !isTarget && !!caller.expected?.fileId;
+  /** That a directory is missing is told only to those who may search the last one that exists. */
+  const checkAbove = async (path: string) => {
+    const { path: above, stat, parent } = await find(parentOf(path));
+    try {
+      if (stat?.directory && !stat.link)
+        await modesOn(core, caller, share, parent.vfs).checkSearch(above, start);
+    } finally {
+      parent.close();
+    }
+  };
+  const find: Find = async (path) => {
+    const found = await unchecked(path).catch(async (error: unknown) => {
+      if (!isTrusted && path !== "" && isElsewhere(error)) await checkAbove(path);
+      throw error;
+    });
+    // It is closed with the call if the check fails.
+    caller.directories.push(found.parent);
+    const modes = modesOn(core, caller, share, found.parent.vfs);
+    if (!isByFilehandle && path !== "") await modes.checkSearch(parentOf(found.path), start);
+    result.permissions = modes;
+    return found;
+  };
+  const result = { find, permissions: null as Permissions | null };
+  return result;
 }
 
 function isStat(wanted: Wanted): boolean {
@@ -245,13 +292,10 @@ async function resolveStream(
   // A symbolic link may lead there.
   if (isRoot(file.path))
     throw new HoldfastError(ErrorCode.OBJECT_NAME_INVALID, "the root of a share has no streams");
-  // Listing a directory shows no streams. Its right to delete must not reach what the file's other names have.
-  const { directory: isDirectory, linkCount, descriptor: stored } = file.stat;
-  const own = await permissions?.check(
-    { path: file.path, directory: isDirectory, stored },
+  const own = await permissions?.checkStreamsOf(
+    entryOf(file.path, file.stat),
     orAnyRight(wanted.access),
     await wanted.holds?.(file.path),
-    isDirectory || linkCount === 1 ? access.delete : 0,
   );
   const directory = streamsDirectory(file.path);
   const { path, stat, parent } = await core.caseIndex.find(
@@ -296,22 +340,50 @@ function notUpgraded(share: string, what: string): HoldfastError {
   );
 }
 
-/** The caller's permissions on a share. Throws NOT_SUPPORTED unless it has ACLs and all members can apply their commands. */
+/** The caller's permissions on a share. Throws NOT_SUPPORTED unless it has ACLs or modes, and all members can apply their commands. */
 export async function permissionsOn(
   core: NodeCore,
   caller: Caller,
   { share, vfs }: Pick<Resolved, "share" | "vfs">,
 ): Promise<Permissions> {
-  if (core.aclMode(share) === "off")
+  return core.aclMode(share) === "modes"
+    ? modesOn(core, caller, share, vfs)
+    : aclsOn(core, caller, { share, vfs });
+}
+
+function modesOn(core: NodeCore, { session, authSys }: Caller, share: string, vfs: Vfs): ModePermissions {
+  if (!core.has("modes")) throw notUpgraded(share, "modes");
+  return new ModePermissions(
+    authSys?.isTrusted ? authSys : (core.identityOf(session).posix ?? NOBODY),
+    vfs,
+    authSys,
+  );
+}
+
+export function aclsOn(
+  core: NodeCore,
+  caller: Caller,
+  { share, vfs }: Pick<Resolved, "share" | "vfs">,
+): AclPermissions {
+  if (core.aclMode(share) === "off" || core.aclMode(share) === "modes")
     throw new HoldfastError(ErrorCode.NOT_SUPPORTED, `share ${share} has no ACLs`, {
       next: "an operator can give it the setting acls: see docs/operating/permissions.md",
     });
-  if (core.has("acls")) return new Permissions(core.identityOf(caller.session), vfs);
+  if (core.has("acls")) return new AclPermissions(core.identityOf(caller.session), vfs);
   throw notUpgraded(share, "ACLs");
 }
 
-/** Where ACLs decide a create, an open or any other call by path (MS-FSA 2.1.5.1.2.1). Returns the caller's rights. */
+export function aclsIn(permissions: Permissions | null): AclPermissions | null {
+  return permissions instanceof AclPermissions ? permissions : null;
+}
+
+export function modesIn(permissions: Permissions | null): ModePermissions | null {
+  return permissions instanceof ModePermissions ? permissions : null;
+}
+
+/** Where permissions decide a create, an open or any other call by path (MS-FSA 2.1.5.1.2.1). Returns the caller's rights. */
 async function authorizeFile(
+  { authSys }: Caller,
   permissions: Permissions,
   path: string,
   stat: VfsStat | null,
@@ -320,10 +392,13 @@ async function authorizeFile(
   if (wanted.creates !== undefined && (stat === null || wanted.replaces))
     await permissions.checkAdding({ path, directory: wanted.creates === "directory" });
   if (stat === null) return access.all;
+  const entry = entryOf(path, stat);
+  // A descriptor keeps its access after a chmod, and an owner could undo that anyway.
+  const isOwnIo = wanted.isIo && authSys && (await modesIn(permissions)?.isOwnerOrRoot(entry));
   return permissions.check(
-    { path, directory: stat.directory, stored: stat.descriptor },
+    entry,
     wanted.needsAnyRight ? orAnyRight(wanted.access) : wanted.access,
-    await wanted.holds?.(path),
+    isOwnIo ? access.readData | WRITES_DATA : await wanted.holds?.(path),
   );
 }
 
@@ -335,6 +410,11 @@ function orAnyRight(mask: number): number {
 /** For reads that bypass the log: the file that was opened must be the one whose ACL was checked. */
 export function wasAuthorized({ permissions, stat }: Resolved, opened: VfsStat): boolean {
   return permissions === null || stat?.fileId === opened.fileId;
+}
+
+/** Once no create of the file is pending: a new file has its name before it has its mode. */
+export async function checkStillReadable({ permissions, path }: Resolved, opened: VfsStat): Promise<void> {
+  await modesIn(permissions)?.check(entryOf(path, opened), access.readData);
 }
 
 export function closeDirectories({ directories }: Caller): void {

@@ -9,6 +9,8 @@ export interface AuditEntry {
   readonly user: string;
   /** The account's name, where the principal is a SID. */
   readonly userName?: string | undefined;
+  /** The uid of an NFS request, after squashing. */
+  readonly uid?: number | undefined;
   readonly address: string;
   readonly action: string;
   readonly share?: string | undefined;

@@ -39,7 +39,9 @@ export function withSnapshots(vfs: Vfs, snapshots: Snapshots, openSnapshot: Open
     if (!isInSnapshot(path)) return vfs.stat(path, options);
     if (path.split("/").length === 2 && (await snapshots.rootOf(path.slice(SNAPSHOTS.length + 1))) === null)
       return null;
-    return inSnapshot(path, await (path === SNAPSHOTS ? vfs.stat("") : routed.stat(path)));
+    // Without the descriptor, which has to pass `predatesAcls`.
+    const asked = { posix: !!options?.posix };
+    return inSnapshot(path, await (path === SNAPSHOTS ? vfs.stat("", asked) : routed.stat(path, asked)));
   };
   /** Its files would inherit from the share's root, and what was private then would be open. */
   const predatesAcls = async (root: string) =>

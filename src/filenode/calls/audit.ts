@@ -6,7 +6,7 @@ import { useOf } from "./rights.js";
 import type { Target } from "./target.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 
-type Client = Pick<AuditEntry, "protocol" | "user" | "userName" | "address">;
+type Client = Pick<AuditEntry, "protocol" | "user" | "userName" | "uid" | "address">;
 
 const REJECTIONS = new Set([ErrorCode.ACCESS_DENIED, ErrorCode.PERMISSION_DENIED]);
 

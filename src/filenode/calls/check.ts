@@ -4,7 +4,7 @@ import { checkDeletable } from "../../vfs/permissions.js";
 import { access } from "../../wire/access.js";
 import type { Check } from "../api.js";
 import type { NodeCore } from "../core.js";
-import { type Caller, closeDirectories, permissionsOn, resolve, type Resolved } from "../resolve.js";
+import { aclsIn, aclsOn, type Caller, closeDirectories, resolve, type Resolved } from "../resolve.js";
 import { checkRemovable } from "./names.js";
 import { checkRemovableBelow } from "./remove-tree.js";
 import { deniedBelow, eachEntry, isSubtree } from "./walk.js";
@@ -31,9 +31,9 @@ export async function checkCall(core: NodeCore, caller: Caller, check: Check): P
 }
 
 async function checkNew(core: NodeCore, caller: Caller, resolved: Resolved, check: Check): Promise<void> {
-  if (resolved.permissions === null || !check.accessToNew) return;
+  if (aclsIn(resolved.permissions) === null || !check.accessToNew) return;
   // The others have cached the descriptor of a directory that is to be replaced.
-  const permissions = await permissionsOn(core, caller, resolved);
+  const permissions = aclsOn(core, caller, resolved);
   const entry = { path: resolved.path, directory: check.creates === "directory" };
   await permissions.check({ ...entry, stored: await permissions.attributeOfNew(entry) }, check.accessToNew);
 }

@@ -35,6 +35,7 @@ export interface EffectRequest {
   readonly description?: Uint8Array;
   readonly attributes?: number;
   readonly posixAttributes?: Uint8Array;
+  readonly labels?: Uint8Array | null;
   /** See `EffectRecord.descriptor`. */
   readonly descriptor?: Uint8Array | null | undefined;
   /** Of a call by path: the client's directory lease, which this call does not break. */
@@ -174,6 +175,7 @@ function effectRecord(call: Call, requested: EffectRequest): v1.IEffectRecord {
     description: requested.description ?? null,
     attributes: requested.attributes ?? null,
     posixAttributes: requested.posixAttributes ?? null,
+    labels: requested.labels ?? null,
     descriptor: requested.descriptor ?? null,
     parentKey: requested.parentKey ?? null,
     begunRevision: requested.seenRevision ?? 0,

@@ -4,7 +4,7 @@ import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import type { VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
-import { resolve, type Resolved, resolveShare, wasAuthorized } from "../resolve.js";
+import { checkStillReadable, resolve, type Resolved, resolveShare, wasAuthorized } from "../resolve.js";
 import { fileInfo } from "../files/handles.js";
 import { KernelGate } from "../../vfs/kernel-gate.js";
 import type { Call, Reply } from "./call.js";
@@ -84,6 +84,7 @@ async function fetchOne(core: NodeCore, resolved: Resolved, bytesMax: number): P
     const info = fileInfo(path, before);
     const read = { share, path, fileId: before.fileId, shareMode: {} };
     if (before.size > bytesMax || !(await mayReadUnlogged(core, read, false))) return { info };
+    await checkStillReadable(resolved, before);
     const content = await file.read(0, before.size);
     const isOneVersion = content.length === before.size && isSame(before, await file.stat());
     return isOneVersion ? { info, whole: true, content } : { info };

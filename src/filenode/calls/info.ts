@@ -25,6 +25,8 @@ import { mapGeneric } from "../../acl/rights.js";
 import type { VfsStat } from "../../vfs/api.js";
 import { readLink } from "../../vfs/directory.js";
 import { orIfMoved } from "../files/expected.js";
+import { entryOf } from "../permissions.js";
+import { isReadOnlyFor, withinModes } from "./modes.js";
 
 /** Size, times and attributes of what a handle has open, or of a path. */
 export async function statCall(core: NodeCore, call: Call, request: v1.IStatRequest): Promise<Reply> {
@@ -95,15 +97,14 @@ export async function maximalAccess(
   core: NodeCore,
   call: Call,
   place: Pick<Resolved, "share" | "vfs" | "path">,
-  { directory, readOnly, descriptor: stored }: VfsStat,
+  stat: VfsStat,
 ): Promise<number> {
   const { share, path } = place;
   const permissions = core.aclMode(share) === "off" ? null : await permissionsOn(core, call, place);
-  const rights =
-    (await permissions?.rightsTo({ path, directory, stored }, access.maximumAllowed)) ?? access.all;
+  const rights = (await permissions?.rightsTo(entryOf(path, stat), access.maximumAllowed)) ?? access.all;
   if (core.rightOf(core.identityOf(call.session), share) !== "write")
     return rights & mapGeneric(access.genericRead | access.genericExecute);
-  return readOnly ? rights & ~WRITES_DATA : rights;
+  return isReadOnlyFor(core, call, share, stat) ? rights & ~WRITES_DATA : rights;
 }
 
 /** Any handle of the file, at any node, may have set delete pending. */
@@ -245,7 +246,8 @@ async function setAttributes(
     const { archived, ...basic } = request.basic;
     change.basic = archived && core.has("archiveAttribute") ? { ...basic, archived } : basic;
   } else throw new HoldfastError(ErrorCode.INVALID_PARAMETER, "set_info names nothing to set");
-  if (await setWriteTime(core, call, handle, change)) return { done: {} };
+  const allowed = await withinModes(core, call, handle, change);
+  if (allowed === null || (await setWriteTime(core, call, handle, allowed))) return { done: {} };
   return effectCall(core, call, async () => ({
     kind: v1.EffectKind.EFFECT_SET_ATTRIBUTES,
     isIdempotent: true,
@@ -253,6 +255,6 @@ async function setAttributes(
     share: handle.share,
     path: handle.path,
     fileId: handle.record.fileId ?? "",
-    description: v1.SetInfoRequest.encode(change).finish(),
+    description: v1.SetInfoRequest.encode(allowed).finish(),
   }));
 }

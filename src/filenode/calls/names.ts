@@ -3,7 +3,7 @@ import { v1 } from "../../wire/index.js";
 import { access } from "../../wire/access.js";
 import type { Vfs, VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
-import { type Named, resolve, type Resolved, type Wanted } from "../resolve.js";
+import { aclsIn, modesIn, type Named, resolve, type Resolved, type Wanted } from "../resolve.js";
 import { sameEntry } from "../effects/same-entry.js";
 import { baseName, parentOf } from "../../vfs/paths.js";
 import type { OpenHandle } from "../sessions/sessions.js";
@@ -16,6 +16,7 @@ import { MAKES_DIRECTORY, needPuts, stagedId } from "./put.js";
 import { fileOfStream, isRemoved } from "../../wire/paths.js";
 import { atPath } from "../files/locate.js";
 import { quoted } from "../../wire/shell.js";
+import { labelsFor } from "./modes.js";
 
 export const DELETES: Wanted = { use: "write", access: access.delete, allowsStream: true };
 
@@ -65,7 +66,7 @@ export function linkCall(core: NodeCore, call: Call, request: v1.ILinkRequest): 
   const handle = handleOf(call.session, request.handle);
   if (fileOfStream(handle.path) !== null)
     throw new HoldfastError(ErrorCode.INVALID_PARAMETER, `${handle.path}: a stream has no hard links`);
-  const newName = newNameOf(core, call, request);
+  const newName = newNameOf(core, call, request, true);
   return onHandle(core, call, handle, "link", () =>
     effectCall(core, call, async (seenRevision) => ({
       kind: v1.EffectKind.EFFECT_LINK,
@@ -79,15 +80,15 @@ export function linkCall(core: NodeCore, call: Call, request: v1.ILinkRequest): 
   );
 }
 
-/** As through a handle, it is for those who may write the file. */
+/** As through a handle, it is for those who may write the file. Modes have a rule of their own. */
 function linkByPath(core: NodeCore, call: Call, request: v1.ILinkRequest): Promise<Reply> {
   needPosix(call.session, "a link by path");
-  const newName = newNameOf(core, call, request);
+  const newName = newNameOf(core, call, request, true);
   return byPath(
     core,
     call,
     request,
-    { use: "write", access: access.writeData },
+    { use: "write", access: core.aclMode(request.share ?? "") === "modes" ? 0 : access.writeData },
     async ({ vfs, share, path, stat }) => {
       const { fileId = "", directory = false, posix } = existing(call, path, stat) ?? {};
       if (directory)
@@ -137,6 +138,7 @@ function newNameOf(
   core: NodeCore,
   call: Call,
   request: { targetPath?: string | null; replace?: boolean | null; ignoreCase?: boolean | null },
+  isLink = false,
 ): (source: Source, located?: Locating) => Promise<NewName> {
   const asked = request.targetPath ?? "";
   const replace = request.replace ?? false;
@@ -168,13 +170,14 @@ function newNameOf(
           `${source.path} is a symbolic link to ${targetPath}, which it would destroy`,
         );
     }
+    if (source.fileId !== "") await modesIn(permissions)?.checkNewName(source, targetPath, isLink);
     const targetFileId = await (call.session.record.posix
       ? posixTargetOf({ vfs, share: source.share, path: targetPath, permissions }, source, target, replace)
       : targetOf(vfs, source, targetPath, target, replace));
     const leaves = source.fileId !== "" && !source.symlink && parentOf(targetPath) !== parentOf(source.path);
     return {
       vfs,
-      descriptor: leaves ? await permissions?.attributeIfInherited(source) : null,
+      descriptor: leaves ? await aclsIn(permissions)?.attributeIfInherited(source) : null,
       targetPath,
       targetFileId,
       replace,
@@ -315,7 +318,7 @@ export async function makeDirectoryCall(
       path,
       directory: true,
       fileId: stat?.fileId ?? "",
-      descriptor: await permissions?.attributeOfNew({ path, directory: true }),
+      descriptor: await aclsIn(permissions)?.attributeOfNew({ path, directory: true }),
       ...labelsOfNew(core, call, request),
       ...(staged === null ? {} : { description: staged }),
     };
@@ -334,7 +337,7 @@ export function existing(call: Call, path: string, stat: VfsStat | null): VfsSta
 export async function byPath(
   core: NodeCore,
   call: Call,
-  request: Named & { readonly parentLeaseKey?: Uint8Array | null },
+  request: Named & Pick<v1.IMakeDirectoryRequest, "parentLeaseKey" | "posix">,
   wanted: Wanted,
   prepare: (resolved: Resolved) => Promise<EffectRequest>,
 ): Promise<Reply> {
@@ -345,6 +348,9 @@ export async function byPath(
       vfs: resolved.vfs,
       ...(request.ignoreCase ? { asked: { path: resolved.asked } } : {}),
       ...(await prepare(resolved)),
+      labels: wanted.creates
+        ? await labelsFor(call, resolved, wanted.creates === "directory", request)
+        : null,
       parentKey: request.parentLeaseKey ?? null,
       seenRevision,
     };

@@ -27,7 +27,13 @@ export function replacesContent(request: v1.IOpenRequest): boolean {
 export function wantedBy(request: v1.IOpenRequest): Wanted {
   const { disposition, wantDirectory } = request;
   const needs = { access: accessNeeded(request), needsAnyRight: disposition !== CREATE };
-  const wanted = { use: useOf(request), opens: true, allowsStream: true, ...needs };
+  const wanted = {
+    use: useOf(request),
+    opens: true,
+    allowsStream: true,
+    isIo: !request.openOwner?.length,
+    ...needs,
+  };
   if (disposition === OPEN) return { allowsRoot: true, ...wanted };
   return { creates: wantDirectory ? "directory" : "file", ...wanted };
 }

@@ -4,6 +4,7 @@ import { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
 import type { Caller } from "../resolve.js";
 import { needFeature } from "./call.js";
+import type { PosixLabels } from "../../vfs/api.js";
 
 const MODE_BITS = 0o7777;
 /** For chown(2), no change. */
@@ -11,20 +12,25 @@ const NO_ID = 0xffff_ffff;
 
 type Change = Pick<v1.ISetAttributesRequest, "posix" | "modified" | "accessed">;
 
+export function labelsIn(posix: Change["posix"]): PosixLabels {
+  const id = (value: number | null | undefined) => (value === NO_ID ? undefined : (value ?? undefined));
+  return { mode: posix?.mode ?? undefined, uid: id(posix?.uid), gid: id(posix?.gid) };
+}
+
 /** For `EffectRecord.posixAttributes`. It is never empty. */
 export function encodedChange(
   core: NodeCore,
   { posix, modified = null, accessed = null }: Change,
 ): Uint8Array {
-  const { mode = null, uid = null, gid = null, created = null } = posix ?? {};
+  const { mode = null, uid = null, gid = null } = labelsIn(posix);
+  const created = posix?.created ?? null;
   if (created !== null) needFeature(core, "posixCreationTimes", "creation times of POSIX sessions");
   if (mode !== null && mode > MODE_BITS)
     throw new HoldfastError(
       ErrorCode.INVALID_PARAMETER,
       `mode 0${mode.toString(8)} has more than twelve bits`,
     );
-  const labels = { mode, uid: uid === NO_ID ? null : uid, gid: gid === NO_ID ? null : gid };
-  return v1.SetAttributesRequest.encode({ posix: { ...labels, created }, modified, accessed }).finish();
+  return v1.SetAttributesRequest.encode({ posix: { mode, uid, gid, created }, modified, accessed }).finish();
 }
 
 /** The labels of a file that the call may create. Other sessions have none. */

@@ -115,11 +115,11 @@ const NOT_REACHED: ReadonlySet<ErrorCode> = new Set([
 /** True if a stat of this path would show the file to the caller. */
 async function reaches(
   core: NodeCore,
-  { session }: Call,
+  { session, authSys }: Call,
   named: { share: string; path: string },
   fileId: string,
 ): Promise<boolean> {
-  const caller = { session, directories: [], expected: { fileId } };
+  const caller = { session, authSys, directories: [], expected: { fileId } };
   try {
     await resolve(core, caller, named, { use: "read", access: access.readAttributes, allowsRoot: true });
     return true;

@@ -4,7 +4,7 @@ import { access } from "../../wire/access.js";
 import { limits } from "../../wire/limits.js";
 import type { Vfs, VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
-import { resolve, type Resolved, resolveShare, type Wanted } from "../resolve.js";
+import { aclsIn, resolve, type Resolved, resolveShare, type Wanted } from "../resolve.js";
 import { digestOf } from "../effects/append.js";
 import { removeFromWorkspaces } from "../effects/workspace.js";
 import { dropHandle, takeHandle } from "../files/handles.js";
@@ -16,6 +16,7 @@ import { checkedLength, queued, withoutConflict } from "./io.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { blockAllWrites, withWriteBarrier } from "./barrier.js";
 import { atPath, isFileOf } from "../files/locate.js";
+import { isOfAnotherUser, labelsFor } from "./modes.js";
 
 export const MAKES_DIRECTORY: Wanted = { use: "write", access: 0, creates: "directory" };
 const WRITES_CONTENT: Wanted = { use: "write", access: access.writeData, creates: "file" };
@@ -109,11 +110,12 @@ export async function putCall(core: NodeCore, call: Call, request: v1.IPutReques
   if (content === undefined) await core.staging.end(call.session, share, stagedId(request.staged));
   const handle = request.handle ? handleAt(call, first, request.handle) : undefined;
   const own = { context: null, parentLeaseKey: null, content: null, handle: null, insteadOf: null };
+  const time = (await isOfAnotherUser(first)) ? { modifiedMs: 0, beforeEpochMs: 0, modifiedTicks: 0 } : {};
   const requested: Omit<EffectRequest, "path"> = {
     kind: v1.EffectKind.EFFECT_PUT,
     share,
     length,
-    description: v1.PutRequest.encode({ ...request, ...own }).finish(),
+    description: v1.PutRequest.encode({ ...request, ...own, ...time }).finish(),
     parentKey: request.parentLeaseKey ?? null,
     ...(request.ignoreCase ? { asked: { path: asked } } : {}),
     ...(handle === undefined ? {} : { handle }),
@@ -124,8 +126,11 @@ export async function putCall(core: NodeCore, call: Call, request: v1.IPutReques
     const { vfs, path, stat, seenRevision, permissions } = tries++ === 0 ? first : await resolveNow();
     checkReplaceable(path, stat, request);
     if (stat === null) {
-      const descriptor = await permissions?.attributeOfNew({ path, directory: false });
-      return effectOnce(core, call, { ...requested, vfs, path, seenRevision, descriptor });
+      const descriptor = await aclsIn(permissions)?.attributeOfNew({ path, directory: false });
+      const labels = await labelsFor(call, { permissions, path, stat }, false, {
+        permissionBits: request.mode ?? 0,
+      });
+      return effectOnce(core, call, { ...requested, vfs, path, seenRevision, descriptor, labels });
     }
     // Each attempt raises the write barrier of the file that has the name then.
     const { fileId } = stat;

@@ -14,7 +14,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import type { NodeCore } from "../core.js";
-import { permissionsOn, type Resolved } from "../resolve.js";
+import { aclsIn, aclsOn, permissionsOn, type Resolved } from "../resolve.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, needFeature, type Reply } from "./call.js";
 import { effectCall } from "./effect.js";
@@ -43,11 +43,16 @@ export async function aclFieldsOf(
   // With zero the state would take what was asked for. A CREATE of a file that exists needs no right.
   if (stat !== null || fileOfStream(path) !== null)
     return { limitsAccess: true, maximalAccess: rights || access.synchronize };
-  if (request.disposition === v1.Disposition.OPEN || request.disposition === v1.Disposition.OVERWRITE)
+  const acls = aclsIn(permissions);
+  if (
+    acls === null ||
+    request.disposition === v1.Disposition.OPEN ||
+    request.disposition === v1.Disposition.OVERWRITE
+  )
     return {};
   const given = request.descriptor?.length ? decodeDescriptor(request.descriptor) : null;
   return {
-    descriptor: await permissions.attributeOfNew({ path, directory: request.wantDirectory ?? false }, given),
+    descriptor: await acls.attributeOfNew({ path, directory: request.wantDirectory ?? false }, given),
   };
 }
 
@@ -58,7 +63,7 @@ export async function setSecurity(
   handle: OpenHandle,
   change: v1.ISecurityChange,
 ): Promise<Reply> {
-  await permissionsOn(core, call, handle);
+  aclsOn(core, call, handle);
   if (fileOfStream(handle.path) !== null)
     throw new HoldfastError(ErrorCode.NOT_SUPPORTED, `${handle.path}: a stream has the ACL of its file`, {
       next: "change that",
@@ -77,7 +82,7 @@ export async function setSecurity(
   if (parts === 0) return { done: {} };
   const check = async (path: string) => {
     const entry = { path, directory: handle.record.directory ?? false };
-    const permissions = await permissionsOn(core, call, handle);
+    const permissions = aclsOn(core, call, handle);
     if (parts & Part.OWNER && given.owner !== (await permissions.descriptorOf(entry)).owner)
       permissions.checkNewOwner(path, given.owner);
     return permissions.attributeIfInherited(entry);

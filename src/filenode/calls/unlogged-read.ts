@@ -3,7 +3,7 @@ import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { access } from "../../wire/access.js";
 import type { NodeCore } from "../core.js";
-import { resolve, wasAuthorized } from "../resolve.js";
+import { checkStillReadable, resolve, wasAuthorized } from "../resolve.js";
 import { fileInfo } from "../files/handles.js";
 import { idKey } from "../ids.js";
 import { type UnloggedHandle, Running } from "../sessions/sessions.js";
@@ -34,7 +34,7 @@ export async function openUnlogged(core: NodeCore, call: Call, request: v1.IOpen
   const { unloggedReads } = call.channel;
   const ordinary = { ...request, inPassing: false };
   if (!isQuiet(request) || unloggedReads.size >= UNLOGGED_MAX) return openCall(core, call, ordinary);
-  const wanted = { use: "read", access: request.desiredAccess ?? 0, allowsRoot: true } as const;
+  const wanted = { use: "read", access: request.desiredAccess ?? 0, allowsRoot: true, isIo: true } as const;
   const resolved = await resolve(core, call, request, wanted);
   const { vfs, share, path, stat, rights } = resolved;
   // Such a handle reads, whatever it was opened for.
@@ -51,6 +51,8 @@ export async function openUnlogged(core: NodeCore, call: Call, request: v1.IOpen
     ) {
       // A client that cached writes may have flushed them and closed the file meanwhile.
       const now = await file.stat();
+      // An NFS client has had its open checked.
+      if (!call.authSys?.isTrusted) await checkStillReadable(resolved, now);
       const id = core.options.runtime.random.bytes(limits.guidBytes);
       const asked = { ...ordinary, path, ignoreCase: false, disposition: v1.Disposition.OPEN };
       core.admitReply(call.session);

@@ -25,20 +25,22 @@ export function directoryAttributesOf(attributes: number): VfsAttributes {
     : { marks: dosAttributes };
 }
 
-/** The mode, uid, gid and creation time that an effect of a POSIX session sets; empty: it names none. */
-export function labelsOf({ posixAttributes }: Effect): VfsAttributes {
-  if (posixAttributes.length === 0) return {};
-  const { mode, uid, gid, created } = v1.SetAttributesRequest.decode(posixAttributes).posix ?? {};
+/** The mode, uid, gid and creation time that an effect sets; empty: it names none. The node's labels override the client's. */
+export function labelsOf({ posixAttributes, labels }: Effect): VfsAttributes {
+  if (posixAttributes.length + labels.length === 0) return {};
+  const asked = v1.SetAttributesRequest.decode(posixAttributes).posix ?? {};
+  const { mode, uid, gid } = labels.length > 0 ? v1.PosixAttributes.decode(labels) : asked;
   return {
     labels: { mode: mode ?? undefined, uid: uid ?? undefined, gid: gid ?? undefined },
-    ...creationTimeOf(created),
+    ...creationTimeOf(asked.created),
+    ...(labels.length > 0 && { needsOwner: true }),
   };
 }
 
 /** Null: a new file needs nothing beyond what the storage gives it. */
 export function attributesOfNew(effect: Effect, directory: boolean): VfsAttributes | null {
   if ((effect.attributes & KEPT_ATTRIBUTES) === 0)
-    return effect.posixAttributes.length > 0 ? labelsOf(effect) : null;
+    return effect.posixAttributes.length + effect.labels.length > 0 ? labelsOf(effect) : null;
   return { ...(directory ? directoryAttributesOf : attributesOf)(effect.attributes), ...labelsOf(effect) };
 }
 

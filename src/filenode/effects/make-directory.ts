@@ -16,6 +16,7 @@ import {
 import { readNote, writeNote } from "./notes.js";
 import type { Effect, EffectOutcome } from "./outcome.js";
 import { protectNew, protectStaged } from "./descriptors.js";
+import { labelStaged } from "./staged-labels.js";
 
 /**
  * Creates a directory under the effect's temporary name, records its id in a note beside it, and renames it
@@ -43,7 +44,8 @@ export async function makeDirectory(vfs: Vfs, effect: Effect): Promise<EffectOut
   if (effect.description.length > 0) await protectStaged(vfs, own, effect);
   await protectNew(vfs, own, effect);
   const attributes = attributesOfNew(effect, true);
-  if (attributes !== null) await vfs.setAttributes(own, attributes);
+  if (effect.description.length > 0 && effect.labels.length > 0) await labelStaged(vfs, own, effect);
+  else if (attributes !== null) await vfs.setAttributes(own, attributes);
   const fileId = (await vfs.stat(own))?.fileId ?? "";
   await writeNote(vfs, note, fileId);
   crashPoint("mkdir.marked");

@@ -10,6 +10,7 @@ import { type Effect, type EffectOutcome, type EffectRun, outcomeClassOf, TakenB
 import { attributesOf, putOver, syncPlaces } from "./put.js";
 import { protectNew } from "./descriptors.js";
 import type { Workspace } from "./workspace.js";
+import { labelStaged } from "./staged-labels.js";
 
 /**
  * Gives a name small inline content. That is written in full before it gets the effect's temporary name,
@@ -28,6 +29,7 @@ export async function putSmall(
   const stands = how === "first" ? null : await vfs.stat(own);
   const fileId = stands?.fileId ?? (await make(vfs, effect, own, content));
   await protectNew(vfs, own, effect);
+  await labelStaged(vfs, own, effect);
   await vfs.syncDirectory(EFFECTS_DIRECTORY);
   crashPoint("put.complete");
   const placed =

@@ -16,6 +16,7 @@ import { type Effect, type EffectOutcome, outcomeClassOf, orOutcomeUnknown } fro
 import { openExpected, takesAllOf } from "./replace.js";
 import { protectNew } from "./descriptors.js";
 import { counterparts, type Workspace } from "./workspace.js";
+import { labelStaged } from "./staged-labels.js";
 
 /** Bytes that are copied at a time. */
 const PIECE = 1024 * 1024;
@@ -89,6 +90,7 @@ async function place(workspace: Workspace, effect: Effect, before: VfsStat | nul
     await file.sync();
   });
   await protectNew(vfs, own, effect);
+  await labelStaged(vfs, own, effect);
   await vfs.syncDirectory(EFFECTS_DIRECTORY);
   crashPoint("put.complete");
   if (before === null) return putNew(vfs, effect, own);

@@ -107,6 +107,7 @@ export function rightsOf(
 }
 
 export function aclModeOf(share: Share | undefined): AclMode {
+  if (share?.modes) return "modes";
   if (!share?.acls) return "off";
   return share.accessBasedEnumeration ? "access-based" : "on";
 }

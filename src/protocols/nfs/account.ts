@@ -1,4 +1,4 @@
-import type { FileChannel } from "../../filenode/api.js";
+import type { CallOrigin, FileChannel } from "../../filenode/api.js";
 import { ErrorCode, type HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
@@ -15,6 +15,7 @@ export interface Host {
 
 /** A client as one principal: a POSIX session of the file node. Most clients have one; its shares may name several. */
 export class Account {
+  readonly origin: CallOrigin;
   private readonly sessionId: number;
   private readonly channel: FileChannel;
   private readonly caller: Caller;
@@ -29,8 +30,8 @@ export class Account {
     private readonly onLost: (reason: string) => void,
   ) {
     this.sessionId = fileSessionIdOf(parts.clusterUid(), clientId, principal);
-    const ingress = { address, encrypted: false };
-    const peer = { principal, address, ingress, protocol: "nfs", resumesById: true };
+    this.origin = { address, ingress: { address, encrypted: false } };
+    const peer = { principal, ...this.origin, protocol: "nfs", resumesById: true };
     this.channel = parts.node.connect(peer, ({ notice }) => {
       if (notice?.closing || notice?.moveTo) this.lose(notice.closing || "its session has moved");
     });

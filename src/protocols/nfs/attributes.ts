@@ -222,19 +222,27 @@ export interface Settings {
   size?: number;
   accessed?: v1.IFileTime;
   modified?: v1.IFileTime;
+  /** One of the two is the client's, and not the server's. */
+  hasClientTime?: boolean;
 }
 
 export function readSettings(reader: XdrReader, nowMs: number): Settings {
   const settings: Settings = { bits: readBitmap(reader), posix: {} };
   const values = new XdrReader(reader.opaque());
+  /** settime4. */
+  const readSetTime = (): v1.IFileTime => {
+    if (values.u32() !== SET_TO_CLIENT_TIME4) return { ms: Math.floor(nowMs) };
+    settings.hasClientTime = true;
+    return readTime(values);
+  };
   for (const name of settings.bits.map((bit) => NAMES.get(bit)))
     if (name === "size") settings.size = readOffset(values);
     else if (name === "mode") settings.posix.mode = values.u32() & MODE_BITS;
     else if (name === "owner") settings.posix.uid = readOwner(values);
     else if (name === "owner_group") settings.posix.gid = readOwner(values);
-    else if (name === "time_access_set") settings.accessed = readSetTime(values, nowMs);
+    else if (name === "time_access_set") settings.accessed = readSetTime();
     else if (name === "time_create") settings.posix.created = readTime(values);
-    else if (name === "time_modify_set") settings.modified = readSetTime(values, nowMs);
+    else if (name === "time_modify_set") settings.modified = readSetTime();
     else throw new NfsError(name === undefined ? "ATTRNOTSUPP" : "INVAL");
   if (!values.isAtEnd) throw new BadXdr("more values than attributes");
   return settings;
@@ -255,11 +263,6 @@ function readOwner(reader: XdrReader): number {
   const text = reader.utf8() ?? "";
   if (!/^(0|[1-9]\d{0,9})$/.test(text) || Number(text) >= 2 ** 32) throw new NfsError("BADOWNER");
   return Number(text);
-}
-
-/** settime4. */
-function readSetTime(reader: XdrReader, nowMs: number): v1.IFileTime {
-  return reader.u32() === SET_TO_CLIENT_TIME4 ? readTime(reader) : { ms: Math.floor(nowMs) };
 }
 
 /** nfstime4. */

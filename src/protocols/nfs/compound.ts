@@ -5,18 +5,18 @@ import type { v1 } from "../../wire/index.js";
 import { type CallOptions, RETRY_TIMEOUT_MS } from "../caller.js";
 import type { NfsClient } from "./client.js";
 import type { Clients } from "./clients.js";
-import type { Exports } from "./exports.js";
+import { authSysOn, type Export, type Exports } from "./exports.js";
 import { type NfsFile, PSEUDO_ROOT, type ShareFile } from "./filehandles.js";
 import { KEY_MAX, readStateid, requestIdOf, type Stateid } from "./ids.js";
 import type { Listings } from "./listings.js";
 import { type Connection, type NfsParts, Unanswered } from "./model.js";
-import type { MountFailures } from "./mount-failures.js";
+import { INSECURE_PORT, type MountFailures } from "./mount-failures.js";
 import type { Paths } from "./paths.js";
 import type { UnreadResponses } from "./responses.js";
 import type { Session } from "./session-table.js";
 import type { Attempt, Slot } from "./slots.js";
 import type { Turns } from "./turns.js";
-import type { Credential } from "./wire/rpc.js";
+import type { Credentials } from "../../modes/rules.js";
 import { NfsError, type StatusName } from "./wire/status.js";
 import type { XdrReader, XdrWriter } from "./wire/xdr.js";
 
@@ -95,7 +95,7 @@ export class Compound {
     readonly server: NfsServer,
     readonly connection: Connection,
     readonly exports: Exports,
-    readonly credential: Credential,
+    readonly credential: Credentials,
     readonly request: Request,
   ) {}
 
@@ -113,6 +113,13 @@ export class Compound {
     const { file } = this;
     if (file === PSEUDO_ROOT) throw new NfsError(atRoot);
     return file;
+  }
+
+  /** Makes a file of an export usable. Any user of a host can connect from a high port, and claim any uid. */
+  enter(found: Export, fileId: string): ShareFile {
+    if (!found.secure || this.connection.isPrivileged) return { export: found, fileId };
+    this.server.mountFailures.note(this.connection, this.exports, INSECURE_PORT);
+    throw new NfsError("PERM");
   }
 
   /** Null: the anonymous stateid, or the one that bypasses locks, which is treated alike. */
@@ -172,7 +179,9 @@ export class Compound {
     await this.step();
     // A stateid belongs to one file (RFC 8881, 8.2.4).
     const request = namesHandle(body) ? { ...body, expected: { fileId: file.fileId } } : body;
-    return (await this.client.account(file.export.principal)).call(request, options);
+    const account = await this.client.account(file.export.principal);
+    const from = { ...account.origin, authSys: authSysOn(file.export, this.credential) };
+    return account.call(request, { ...options, from });
   }
 
   get requestId(): v1.IRequestId {

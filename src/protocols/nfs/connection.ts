@@ -9,6 +9,7 @@ import { ResponseQueue } from "./responses.js";
 import { MOUNT_PROGRAM, NFS_V4, NFS4_PROGRAM, NFSPROC4_COMPOUND, NFSPROC4_NULL } from "./wire/opcodes.js";
 import { accepted, authError, endRecord, readCall, RPC_VERSION, rpcMismatch } from "./wire/rpc.js";
 import { BadXdr, XdrReader, type XdrWriter } from "./wire/xdr.js";
+import { INSECURE_PORT } from "./mount-failures.js";
 
 /** A socket, or its stand-in. */
 export interface Transport {
@@ -40,6 +41,7 @@ export class ServerConnection implements Connection {
     private readonly transport: Transport,
     readonly address: string,
     readonly revision: number,
+    readonly isPrivileged: boolean,
   ) {
     this.exports = new Exports(server, address);
     this.responses = new ResponseQueue(server.runtime, server.unread, (reason) => {
@@ -135,6 +137,11 @@ export class ServerConnection implements Connection {
     if (procedure !== NFSPROC4_COMPOUND) return accepted(xid, "PROC_UNAVAIL");
     if (!this.exports.exist()) {
       this.noteRejection("no share is exported to this address", "an NFS client was refused");
+      return authError(xid, "AUTH_TOOWEAK");
+    }
+    // Such a user could otherwise end the state of the host's own mounts, by naming their owner.
+    if (!this.isPrivileged && this.exports.all().every(({ secure }) => secure)) {
+      this.noteMountFailure(INSECURE_PORT);
       return authError(xid, "AUTH_TOOWEAK");
     }
     const reply = accepted(xid, "SUCCESS");

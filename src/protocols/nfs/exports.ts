@@ -1,14 +1,15 @@
 import { folded } from "../../wire/folded.js";
 import { digestOf } from "./ids.js";
 import type { NfsParts } from "./model.js";
+import type { NfsExport } from "../../access/exposure.js";
+import type { AuthSys } from "../../filenode/api.js";
+import { type Credentials, NOBODY } from "../../modes/rules.js";
 
 /** A share, as one client may use it. */
-export interface Export {
+export interface Export extends NfsExport {
   readonly share: string;
   /** Its fsid, and its part of a filehandle. */
   readonly id: bigint;
-  readonly principal: string;
-  readonly readOnly: boolean;
 }
 
 /** The shares that are exported to one address, by the settings of this moment. */
@@ -56,12 +57,27 @@ export class Exports {
     const byShare = this.known.get(exposure) ?? new Map<string, Export | null>();
     const known = byShare.get(share);
     if (known !== undefined) return known;
-    const principal = exposure.nfsPrincipal(this.address);
-    const readOnly = exposure.isNfsReadOnly(this.address);
-    const found = principal === null ? null : { share, id: exportIdOf(share), principal, readOnly };
+    const granted = exposure.nfsExport(this.address);
+    const found = granted && { ...granted, share, id: exportIdOf(share) };
     this.known.set(exposure, byShare.set(share, found));
     return found;
   }
+}
+
+/** For chown(2) it means no id, so no file can have it. */
+const INVALID_ID = 0xffff_ffff;
+
+/** The ids that a request has on an export, as in exports(5). */
+export function authSysOn({ authSys }: Export, claimed: Credentials): AuthSys {
+  if (authSys === undefined) return { ...claimed, isTrusted: false };
+  const { squash, anonUid, anonGid } = authSys;
+  // AUTH_NONE claims no ids.
+  if (squash === "all" || claimed === NOBODY)
+    return { uid: anonUid, gid: anonGid, gids: [], isTrusted: true };
+  const isSquashed = (id: number) => id === INVALID_ID || (id === 0 && squash === "root");
+  const group = (gid: number) => (isSquashed(gid) ? anonGid : gid);
+  const { uid, gid, gids } = claimed;
+  return { uid: isSquashed(uid) ? anonUid : uid, gid: group(gid), gids: gids.map(group), isTrusted: true };
 }
 
 export function exportIdOf(share: string): bigint {

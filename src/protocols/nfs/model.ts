@@ -23,6 +23,8 @@ export interface NfsParts {
 export interface Connection {
   /** Of the client, without a port. */
   readonly address: string;
+  /** It comes from a port that only root can bind. */
+  readonly isPrivileged: boolean;
   /** Committed before the connection was established (`accept-floor.ts`). */
   readonly revision: number;
   readonly isEnded: boolean;

@@ -5,6 +5,9 @@ import type { Connection } from "./model.js";
 
 const SHARES_SHOWN_MAX = 4;
 
+export const INSECURE_PORT =
+  "its source port is above 1023, as with noresvport or behind NAT, and the export is not marked insecure";
+
 /** Tells the operator why a mount cannot work: the client's user sees only an errno. */
 export class MountFailures {
   private readonly lines: RejectionLog;

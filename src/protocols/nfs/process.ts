@@ -9,6 +9,7 @@ import { checkResponse } from "./operations/sessions.js";
 import { LAST_OPCODE, Op, OP_ILLEGAL, OP_NAMES, type OpName } from "./wire/opcodes.js";
 import { NFS4_OK, NfsError, nfsErrorOf, Status } from "./wire/status.js";
 import type { XdrReader, XdrWriter } from "./wire/xdr.js";
+import { authSysOn } from "./exports.js";
 
 const TAG_BYTES_MAX = 1024;
 
@@ -110,7 +111,16 @@ function authorize(compound: Compound, name: OpName): void {
   if ((who === "reader" && right !== "none") || (who === "writer" && right === "write" && !readOnly)) return;
   const action = name.toLowerCase().replace("_", "-");
   const { address } = connection;
-  server.runtime.audit?.note({ protocol: "nfs", user: principal, address, action, share, result: "refused" });
+  const { uid } = authSysOn(file.export, compound.credential);
+  server.runtime.audit?.note({
+    protocol: "nfs",
+    user: principal,
+    uid,
+    address,
+    action,
+    share,
+    result: "refused",
+  });
   throw new NfsError(readOnly && right !== "none" ? "ROFS" : "ACCESS");
 }
 

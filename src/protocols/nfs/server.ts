@@ -23,6 +23,7 @@ import { recordFramer } from "./wire/rpc.js";
 const KEEP_ALIVE_MS = 10_000;
 /** A client that changes nodes twice within this time has to connect once more. */
 const RAISE_FLOOR_MS = 200;
+const IPPORT_RESERVED = 1024;
 
 /** `onDropped`: a client's session has left this node. */
 export function nfsServer(parts: NfsParts, onDropped = () => {}): NfsServer {
@@ -122,7 +123,8 @@ function serve(server: NfsServer, socket: Socket, revision: number): ServerConne
       void (socket.writableEnded || socket.destroyed ? socket.destroy() : socket.resetAndDestroy()),
   };
   const address = ipOf(socket.remoteAddress ?? "").replace(/^::ffff:(?=.*\.)/i, "");
-  const connection = new ServerConnection(server, transport, address, revision);
+  const isPrivileged = (socket.remotePort ?? Infinity) < IPPORT_RESERVED;
+  const connection = new ServerConnection(server, transport, address, revision, isPrivileged);
   const framer = recordFramer((record) => connection.receive(record));
   socket.setNoDelay(true);
   socket.setKeepAlive(true, KEEP_ALIVE_MS);

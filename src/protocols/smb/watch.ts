@@ -133,7 +133,7 @@ export class Watch {
     if (name === null || (this.options.filter & kind) === 0 || this.hasOverflowed) return;
     // The handle proves only the right to list this directory. The client is sent to list again, which shows what it may see.
     const { aclMode } = this.options;
-    this.hasOverflowed = aclMode === "access-based" || (aclMode === "on" && name.includes("/"));
+    this.hasOverflowed = aclMode === "access-based" || (aclMode !== "off" && name.includes("/"));
     if (this.hasOverflowed) return;
     const text = utf16(wirePath(name));
     const made = Buffer.concat([

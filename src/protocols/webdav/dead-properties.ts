@@ -8,6 +8,8 @@ import type { Exchange } from "./exchange.js";
 import type { Info } from "./files.js";
 import type { Place } from "./places.js";
 import type { DeadProperty, Kept } from "./property-store.js";
+import { sidsOf } from "../../modes/access-mask.js";
+import { NOBODY } from "../../modes/rules.js";
 
 /** Those of a file, if the user may read them. */
 export async function readableProperties(
@@ -36,10 +38,12 @@ export function propertiesOf(
 ): readonly DeadProperty[] {
   if (setOn === undefined || setOn.fileId === info.fileId || !exchange.hasAcls(place)) return properties;
   const identity = exchange.server.node.identityOf(exchange.user);
-  if (isAdministrator(identity)) return properties;
+  const hasModes = exchange.server.node.aclMode(place.share) === "modes";
+  const sids = hasModes ? sidsOf(identity.posix ?? NOBODY) : identity.sids;
+  if (hasModes ? identity.posix?.uid === 0 : isAdministrator(identity)) return properties;
   try {
     const descriptor = decodeDescriptor(Buffer.from(setOn.descriptor, "base64"));
-    return grantedBy(descriptor, new Set(identity.sids)) & access.readEa ? properties : [];
+    return grantedBy(descriptor, new Set(sids)) & access.readEa ? properties : [];
   } catch (error) {
     if (error instanceof HoldfastError) return [];
     throw error;

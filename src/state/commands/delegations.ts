@@ -234,16 +234,16 @@ function isPromised({ store }: Tx, session: SessionRow, key: Id): boolean {
 }
 
 /**
- * A directory, and a file with a descriptor, need an intent to be finished after a crash. On a continuously available share the
+ * A directory, and a file with a descriptor or labels, need an intent to be finished after a crash. On a continuously available share the
  * replay of an exclusive create has to be recognized (semantics.md B7).
  */
 function mayCreate(
   tx: Tx,
-  { share, path, wantDirectory, descriptor, disposition }: Decoded<v1.IOpenHandle>,
+  { share, path, wantDirectory, descriptor, labels, disposition }: Decoded<v1.IOpenHandle>,
 ): boolean {
   if (disposition === v1.Disposition.CREATE && tx.store.share(share)?.continuouslyAvailable) return false;
   const directory = parentOf(path);
   // A handle without delete access may have been left the delete of another.
   if (mayBeDeleted(tx, share, directory) || isDeletePending(tx, share, directory)) return false;
-  return !wantDirectory && descriptor.length === 0;
+  return !wantDirectory && descriptor.length === 0 && labels.length === 0;
 }

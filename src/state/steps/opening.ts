@@ -150,6 +150,7 @@ function perform(
   if (session.r.posix) record.posix = true;
   if (session.r.posix && outcome.effect === v1.EffectKind.EFFECT_CREATE)
     record.posixAttributes = command.posixAttributes;
+  if (command.labels.length > 0) record.labels = command.labels;
   if (command.request) record.request = { ...command.request };
   const effect = addEffect(tx, record);
   handle.effectId = effect.r.id;

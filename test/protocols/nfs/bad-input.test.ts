@@ -139,7 +139,7 @@ describe("bad input over NFS", function () {
       setReading: (to: boolean) => void (reads = to),
       reset() {},
     };
-    const connection = new ServerConnection(nfsServer(at.world.partsOf("n1")), transport, HOST, 0);
+    const connection = new ServerConnection(nfsServer(at.world.partsOf("n1")), transport, HOST, 0, true);
     for (let i = 0; i < 1000; i++) connection.receive(recordOf([], { procedure: 0 }).subarray(4));
     await quiet();
     assert.deepEqual([sent, reads], [limits.slotsPerSession + 8, false]);

@@ -7,6 +7,7 @@ import { Status } from "../../../src/protocols/nfs/wire/status.js";
 import { XdrReader } from "../../../src/protocols/nfs/wire/xdr.js";
 import * as ops from "./operations.js";
 import type { Operation } from "./operations.js";
+import type { Credentials } from "../../../src/modes/rules.js";
 
 /** A connection. `call` takes a record with its mark, and resolves with null if the connection ends first. */
 export interface Wire {
@@ -51,6 +52,7 @@ export async function overTcp(port: number, host = "127.0.0.1", from?: string): 
 
 export const UID = 1000;
 export const GID = 100;
+const USER: Credentials = { uid: UID, gid: GID, gids: [] };
 let lastXid = 0;
 
 export interface Head {
@@ -59,17 +61,20 @@ export interface Head {
   readonly version?: number;
   readonly procedure?: number;
   readonly flavor?: number;
+  readonly user?: Credentials;
   readonly minorVersion?: number;
 }
 
 export function recordOf(operations: readonly Operation[], head: Head = {}): Buffer {
+  const { uid, gid, gids } = head.user ?? USER;
+  const ids = [uid, gid, gids.length, ...gids];
   const record = beginRecord(++lastXid, CALL)
     .u32(head.rpcVersion ?? 2)
     .u32(head.program ?? NFS4_PROGRAM);
   record.u32(head.version ?? NFS_V4).u32(head.procedure ?? NFSPROC4_COMPOUND);
   record
     .u32(head.flavor ?? AUTH_SYS)
-    .opaque(ops.bytesOf((to) => to.u32(0).string("host").u32(UID).u32(GID).u32(0)));
+    .opaque(ops.bytesOf((to) => ids.reduce((writer, id) => writer.u32(id), to.u32(0).string("host"))));
   record
     .u32(0)
     .u32(0)
@@ -122,6 +127,7 @@ export class NfsTalker {
   /** Of the mounted share. */
   root: Buffer = Buffer.alloc(0);
   connects = 0;
+  private user = USER;
   /** Runs when the next response has come, which is then lost. */
   private onLost: (() => unknown) | null = null;
   private wire: Promise<Wire> | null = null;
@@ -147,6 +153,12 @@ export class NfsTalker {
     this.sequenceIds = [];
   }
 
+  /** The following requests have these ids. */
+  as(uid: number, gid = uid, ...gids: number[]): this {
+    this.user = { uid, gid, gids };
+    return this;
+  }
+
   loseNextResponse(then: () => unknown): void {
     this.onLost = then;
   }
@@ -162,7 +174,7 @@ export class NfsTalker {
     for (let i = 0; i < RECONNECTS_MAX; i++) {
       if (this.wire === null) this.connects += 1;
       const wire = (this.wire ??= this.dial());
-      const reply = await (await wire).call(recordOf(operations, head));
+      const reply = await (await wire).call(recordOf(operations, { user: this.user, ...head }));
       const { onLost } = this;
       if (reply !== null && onLost === null) return responseOf(reply, operations);
       if (this.wire === wire) await this.disconnect();

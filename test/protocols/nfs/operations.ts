@@ -67,7 +67,7 @@ export interface Settings {
   readonly mode?: number;
   readonly owner?: string;
   readonly group?: string;
-  readonly modified?: readonly [seconds: bigint, ns: number];
+  readonly modified?: readonly [seconds: bigint, ns: number] | "now";
 }
 
 function settings(to: XdrWriter, { size, mode, owner, group, modified }: Settings): XdrWriter {
@@ -78,7 +78,8 @@ function settings(to: XdrWriter, { size, mode, owner, group, modified }: Setting
     if (mode !== undefined) next(Attribute.mode).u32(mode);
     if (owner !== undefined) next(Attribute.owner).string(owner);
     if (group !== undefined) next(Attribute.owner_group).string(group);
-    if (modified !== undefined) next(Attribute.time_modify_set).u32(1).u64(modified[0]).u32(modified[1]);
+    if (modified === "now") next(Attribute.time_modify_set).u32(0);
+    else if (modified !== undefined) next(Attribute.time_modify_set).u32(1).u64(modified[0]).u32(modified[1]);
   });
   return writeBitmap(to, bits).opaque(values);
 }

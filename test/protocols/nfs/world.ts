@@ -34,12 +34,15 @@ export class NfsWorld extends World {
   clusterUid = "0".repeat(32);
   /** False: as in a cluster of version 10. */
   keepsClientRecords = true;
+  /** Whether new connections come from a port below 1024. */
+  isPrivileged = true;
   rights: (principal: string, share: string) => ShareRight = () => "write";
   /** Of the share `demo`, at all nodes. */
   storageFaults: (...call: [...Parameters<MemoryFaults>, node: string]) => ReturnType<MemoryFaults> =
     () => {};
   private readonly other = new MemoryShare(() => 1_700_000_000_000);
   private readonly exposures = new Map<string, Exposure>();
+  private readonly withModes = new Set<string>();
   private readonly servers = new Map<string, NfsServer>();
   private readonly connections = new Map<string, ServerConnection[]>();
 
@@ -55,15 +58,19 @@ export class NfsWorld extends World {
   }
 
   export(name: string, settings: Omit<ExposureSettings, "name">): void {
+    if (settings.modes) this.withModes.add(name);
     this.exposures.set(name, new Exposure({ name, ...settings }));
   }
 
   async boot(name: string): Promise<void> {
     const otherShares = { other: new MemoryVfs(this.other, name) };
-    await this.start(name, {
+    const { node } = await this.start(name, {
       otherShares,
       faults: (...call) => this.storageFaults(...call, name),
       rights: (...asked) => this.rights(...asked),
+    });
+    Object.assign(node.core.options, {
+      aclMode: (share: string) => (this.withModes.has(share) ? "modes" : "off"),
     });
     this.servers.set(name, nfsServer(this.partsOf(name)));
     this.connections.set(name, []);
@@ -131,6 +138,7 @@ export class NfsWorld extends World {
       transport,
       address,
       this.revision,
+      this.isPrivileged,
     );
     this.connections.get(name)?.push(connection);
     const send = (record: Buffer) => {

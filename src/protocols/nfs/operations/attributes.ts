@@ -75,7 +75,12 @@ export const accessOf: Operation = async (compound, args, result) => {
   const asked = args.u32() & ACCESS4_ALL;
   const { file } = compound;
   const granted =
-    file === PSEUDO_ROOT ? ACCESS4_READ | ACCESS4_LOOKUP : grantedBy(await accessTo(compound, file));
+    file === PSEUDO_ROOT
+      ? ACCESS4_READ | ACCESS4_LOOKUP
+      : grantedBy(
+          await accessTo(compound, file),
+          compound.server.node.aclMode(file.export.share) === "modes",
+        );
   const barred =
     file !== PSEUDO_ROOT && file.export.readOnly ? ACCESS4_MODIFY | ACCESS4_EXTEND | ACCESS4_DELETE : 0;
   result.u32(asked).u32(asked & granted & ~barred);
@@ -88,15 +93,19 @@ async function accessTo(compound: Compound, file: ShareFile): Promise<v1.IStatRe
     : statOf(compound, file, { maximalAccess: true });
 }
 
-function grantedBy({ info, maximalAccess }: v1.IStatReply): number {
+function grantedBy({ info, maximalAccess }: v1.IStatReply, hasModes: boolean): number {
   const given = (bits: number, granted: number) => ((maximalAccess ?? 0) & bits ? granted : 0);
   const reads = given(access.readData, ACCESS4_READ);
   if (info?.directory) {
     // Linux wants all three before it tries any change. The change itself is checked exactly.
     const changes = access.writeData | access.appendData | FILE_DELETE_CHILD;
-    return ACCESS4_LOOKUP | reads | given(changes, ACCESS4_MODIFY | ACCESS4_EXTEND | ACCESS4_DELETE);
+    const searches = hasModes ? given(access.execute, ACCESS4_LOOKUP) : ACCESS4_LOOKUP;
+    return searches | reads | given(changes, ACCESS4_MODIFY | ACCESS4_EXTEND | ACCESS4_DELETE);
   }
-  const executes = (info?.posix?.mode ?? 0) & EXECUTE_BITS ? given(access.readData, ACCESS4_EXECUTE) : 0;
+  const executes =
+    (info?.posix?.mode ?? 0) & EXECUTE_BITS
+      ? given(hasModes ? access.execute : access.readData, ACCESS4_EXECUTE)
+      : 0;
   return reads | executes | given(access.writeData, ACCESS4_MODIFY | ACCESS4_EXTEND);
 }
 
@@ -130,10 +139,16 @@ export const setattr: Operation = async (compound, args, result) => {
 export function setAttributes(
   compound: Compound,
   file: ShareFile,
-  { posix, size, modified, accessed }: Omit<Settings, "bits">,
+  { posix, size, modified, accessed, hasClientTime }: Omit<Settings, "bits">,
   send: (body: v1.IFileRequest) => Promise<v1.IFileResponse>,
 ): Promise<v1.IFileResponse> {
-  const change = { posix, size: size ?? null, modified: modified ?? null, accessed: accessed ?? null };
+  const change = {
+    posix,
+    size: size ?? null,
+    modified: modified ?? null,
+    accessed: accessed ?? null,
+    timesAreNow: !hasClientTime,
+  };
   const byHandle = (handle: v1.IHandleId) => send({ setAttributes: { ...change, handle } });
   const byPath = (path: string) =>
     send({ setAttributes: { ...change, share: file.export.share, path }, expected: { fileId: file.fileId } });

@@ -15,7 +15,7 @@ export const putfh: Operation = (compound, args) => {
   if (parsed === PSEUDO_ROOT) return void (compound.current = { file: parsed });
   const found = compound.exports.withId(parsed.exportId);
   if (found === undefined) throw new NfsError("STALE");
-  compound.current = { file: { export: found, fileId: parsed.fileId } };
+  compound.current = { file: compound.enter(found, parsed.fileId) };
 };
 
 export const getfh: Operation = ({ file }, _, result) => void result.opaque(filehandleOf(file));
@@ -36,7 +36,7 @@ async function entryNamed(compound: Compound, name: string): Promise<NfsFile> {
   const { file } = compound;
   if (file === PSEUDO_ROOT) {
     const found = compound.exports.named(name);
-    if (found !== undefined) return { export: found, fileId: "" };
+    if (found !== undefined) return compound.enter(found, "");
     const reason = `it asks for /${name}, which is not the name of a share that is exported to it`;
     compound.server.mountFailures.note(compound.connection, compound.exports, reason);
     throw new NfsError("NOENT");

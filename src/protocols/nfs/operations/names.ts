@@ -20,9 +20,12 @@ export async function labelsOf(
   { posix }: Settings,
   isDirectory = false,
 ): Promise<v1.IPosixAttributes> {
+  // The file node knows who the caller is there.
+  if (compound.server.node.aclMode(directory.export.share) === "modes") return posix;
   const parent =
     compound.server.paths.of(directory)?.labels ?? (await afterwards(infoOf(compound, directory)))?.posix;
-  const labels = { ...compound.credential, ...posix };
+  const { uid, gid } = compound.credential;
+  const labels = { uid, gid, ...posix };
   if (!((parent?.mode ?? 0) & S_ISGID)) return labels;
   const mode = isDirectory && typeof posix.mode === "number" ? { mode: posix.mode | S_ISGID } : {};
   return { ...labels, gid: posix.gid ?? parent?.gid ?? labels.gid, ...mode };

@@ -92,7 +92,8 @@ async function entriesOf(compound: Compound, directory: ShareFile, isStart: bool
   };
   const listed: Directory = {
     account: `${principal}/${share}`,
-    fileId,
+    // A read that one user is denied must not fail the listings of others.
+    fileId: directory.export.authSys ? `${fileId} ${JSON.stringify(compound.credential)}` : fileId,
     change: changeOf((await afterwards(infoOf(compound, directory))) ?? {}),
     read: () => readNames(list, (steps) => compound.step(steps)),
   };

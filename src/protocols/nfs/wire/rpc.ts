@@ -2,6 +2,7 @@
 import { limits } from "../../../wire/limits.js";
 import { LengthFramer } from "../../framer.js";
 import { BadXdr, XdrReader, XdrWriter } from "./xdr.js";
+import { type Credentials, NOBODY } from "../../../modes/rules.js";
 
 export const RPC_VERSION = 2;
 export const CALL = 0;
@@ -12,6 +13,7 @@ const RPC_MISMATCH = 0;
 const AUTH_ERROR = 1;
 const LAST_FRAGMENT = 2 ** 31;
 const AUTH_BYTES_MAX = 400;
+const AUTH_SYS_GIDS_MAX = 16;
 
 export const AUTH_NONE = 0;
 export const AUTH_SYS = 1;
@@ -63,12 +65,6 @@ export function endRecord(record: XdrWriter): Uint8Array[] {
   return record.pieces();
 }
 
-/** What AUTH_SYS claims. It labels new files, and grants nothing. */
-export interface Credential {
-  readonly uid: number;
-  readonly gid: number;
-}
-
 export interface CallHeader {
   readonly xid: number;
   readonly rpcVersion: number;
@@ -76,10 +72,8 @@ export interface CallHeader {
   readonly version: number;
   readonly procedure: number;
   /** Null: of a flavor that is not served. */
-  readonly credential: Credential | null;
+  readonly credential: Credentials | null;
 }
-
-const NOBODY: Credential = { uid: 65534, gid: 65534 };
 
 export function readCall(reader: XdrReader): CallHeader {
   const xid = reader.u32();
@@ -92,13 +86,15 @@ export function readCall(reader: XdrReader): CallHeader {
   return { xid, rpcVersion, program, version, procedure, credential };
 }
 
-function credentialOf(flavor: number, body: Buffer): Credential | null {
+function credentialOf(flavor: number, body: Buffer): Credentials | null {
   if (flavor !== AUTH_SYS) return flavor === AUTH_NONE ? NOBODY : null;
   const reader = new XdrReader(body);
   // The stamp and the machine's name.
   reader.u32();
   reader.opaque();
-  return { uid: reader.u32(), gid: reader.u32() };
+  const [uid, gid, count] = [reader.u32(), reader.u32(), reader.u32()];
+  if (count > AUTH_SYS_GIDS_MAX) throw new BadXdr(`a credential with ${count} groups`);
+  return { uid, gid, gids: Array.from({ length: count }, () => reader.u32()) };
 }
 
 export function accepted(xid: number, stat: keyof typeof AcceptStat): XdrWriter {

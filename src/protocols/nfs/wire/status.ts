@@ -116,6 +116,7 @@ const STATUSES: Statuses = {
 };
 
 const BY_ERRNO: ReadonlyMap<string | undefined, StatusName> = new Map([
+  ["EPERM", "PERM"],
   ["EDQUOT", "DQUOT"],
   ["EFBIG", "FBIG"],
   ["EMLINK", "MLINK"],
