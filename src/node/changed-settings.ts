@@ -1,12 +1,13 @@
 import { isDeepStrictEqual } from "node:util";
+import type { v1 } from "../wire/index.js";
 import { configSchema } from "./config-schema.js";
 import type { NodeConfig } from "./config.js";
 import { fieldsOf, isMapping } from "./schema/structure.js";
 
-/** A running node takes up the operators. Shares have rules of their own, and members count only at a start. */
+/** A running node takes up the operators. Shares and members have rules of their own. */
 const NOT_COMPARED = ["tls.operators", "console.operators", "shares", "cluster.members", "cluster.join"];
 
-/** The fields and sections in which two configurations differ, and which a node reads only at its start. */
+/** A warning of the fields and sections in which two configurations differ, and which a node reads only at its start. */
 export function changedSettings(before: NodeConfig, after: NodeConfig): string[] {
   const compare = (
     schema: Parameters<typeof fieldsOf>[0],
@@ -21,5 +22,30 @@ export function changedSettings(before: NodeConfig, after: NodeConfig): string[]
       compare(inner, a[key], b[key], path === "" ? key : `${path}.${key}`),
     );
   };
-  return compare(configSchema, before, after, "");
+  const changed = compare(configSchema, before, after, "");
+  return changed.length === 0
+    ? []
+    : [`the change of ${changed.join(", ")} takes effect when the node restarts`];
+}
+
+/** A warning of members that were added, removed or moved in the file, unless the cluster has them so. */
+export function changedMembers(
+  before: NodeConfig,
+  after: NodeConfig,
+  inCluster: readonly v1.IMemberRecord[],
+): string[] {
+  const entryOf = ({ cluster }: NodeConfig, name: string) =>
+    cluster.members.find((each) => each.name === name);
+  const names = new Set([before, after].flatMap(({ cluster }) => cluster.members.map(({ name }) => name)));
+  const changed = [...names].filter((name) => {
+    const entry = entryOf(after, name);
+    const records = inCluster.filter((record) => record.name === name);
+    if (isDeepStrictEqual(entryOf(before, name), entry)) return false;
+    if (entry === undefined) return records.length > 0;
+    return !records.some(({ raftId, grpcAddress }) => raftId === entry.raftId && grpcAddress === entry.grpc);
+  });
+  if (changed.length === 0) return [];
+  return [
+    `the change of ${changed.join(", ")} in cluster.members does not change the members of the running cluster. Next: holdfast members`,
+  ];
 }

@@ -10,13 +10,15 @@ import { shareKey } from "../wire/share-key.js";
 import { errnoOf } from "../wire/errno.js";
 import { HoldfastError } from "../wire/errors.js";
 import { Certificates } from "./certificates.js";
+import { changedSettings } from "./changed-settings.js";
 import { type ConfigSources, loadConfig, type NodeConfig } from "./config.js";
 import { dataDirectoryProblem, storeProblem } from "./data-directory.js";
 import { AccountCheck, ANONYMOUS } from "./principals.js";
 import { definitionsFile } from "./shares/definitions-copy.js";
-import { idleShareSettings, unappliedShareSettings } from "./shares/unapplied.js";
+import { idleShareSettings, reloadedShares, unappliedShareSettings } from "./shares/unapplied.js";
 import { type ExportUsers, exportWarnings } from "./shares/nfs-exports.js";
 import { withoutOverlaps } from "./shares/overlap.js";
+import { startedConfig } from "./started-config.js";
 import { STDOUT } from "../runtime/log-sink.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 
@@ -49,11 +51,13 @@ export function checkedConfig(sources: ConfigSources): readonly string[] {
     );
   // Only a warning: the node may run as another user than this check.
   const data = dataDirectoryProblem(config.data) ?? storeProblem(config.data, config.store);
+  const started = startedConfig(config.data, sources) ?? config;
   const warnings = [
     ...(data === null ? [] : [`data directory ${config.data}: ${data}`]),
     ...withheld.map(({ why }) => why),
     ...namedAlike(config),
-    ...hiddenByCluster(config),
+    ...unappliedShares(config, started),
+    ...changedSettings(started, config),
     ...idleShareSettings(config.shares),
     ...auditProblem(config),
     ...(users?.latin1
@@ -72,14 +76,19 @@ export function checkedConfig(sources: ConfigSources): readonly string[] {
 }
 
 /** By the definitions that the node has last seen. */
-function hiddenByCluster(config: NodeConfig): string[] {
+function unappliedShares(config: NodeConfig, started: NodeConfig): string[] {
   const file = definitionsFile(config.data);
   try {
-    const records = JSON.parse(readFileSync(file, "utf8")) as { name: string; definition: string }[];
-    return unappliedShareSettings(config.shares, config.shares, records, config);
-  } catch (error) {
     // A data directory that this user cannot enter has its own warning.
-    if (!existsSync(file)) return [];
+    const text = existsSync(file) ? readFileSync(file, "utf8") : "[]";
+    const records = JSON.parse(text) as { name: string; definition: string }[];
+    return unappliedShareSettings(
+      config.shares,
+      reloadedShares(started.shares, config.shares),
+      records,
+      config,
+    );
+  } catch (error) {
     return [
       `the cluster stores settings of shares that may hide this file's, and ${file} cannot be read: ${(error as Error).message}`,
     ];

@@ -27,6 +27,7 @@ import { tellOwnAddress } from "./own-address.js";
 import { startRoles } from "./start-roles.js";
 import { followReplacements } from "./replacement.js";
 import { Rights } from "./rights.js";
+import { keepStartedConfig } from "./started-config.js";
 import { directoryHandlers } from "./shares/share-directories.js";
 import { shareHandlers } from "./shares/shares-admin.js";
 import { startReplica } from "./start-replica.js";
@@ -108,6 +109,8 @@ export async function startNode(
   });
   const undo = new Undo();
   try {
+    undo.add("lock on the data directory", await lockDataDirectory(config.data));
+    undo.add("copy of the configuration", keepStartedConfig(config.data, sources?.file, log));
     const rights = new Rights(config, log, sources);
     // Shares change while the node runs, so its parts read `shares` at each use.
     const live = {
@@ -133,7 +136,6 @@ async function assemble(
   fatal: (error: NodeExitError) => void,
   tell: (line: string) => void,
 ): Promise<RunningNode> {
-  undo.add("lock on the data directory", await lockDataDirectory(config.data));
   const certificates = config.tls === undefined ? null : new Certificates(config.tls, log);
   if (certificates !== null) undo.add("watching certificates", certificates.watch(realScheduler));
   const meter = new PromMeter();

@@ -15,10 +15,10 @@ import type { v1 } from "../wire/index.js";
 import { quoted } from "../wire/shell.js";
 import { type ConfigSources, loadConfig, type NodeConfig } from "./config.js";
 import { AccountCheck, isQualified, type Lists } from "./principals.js";
-import { changedSettings } from "./changed-settings.js";
+import { changedMembers, changedSettings } from "./changed-settings.js";
 import { fieldsWith } from "./schema/share.js";
 import { copyDefinitions } from "./shares/definitions-copy.js";
-import { idleShareSettings, unappliedShareSettings } from "./shares/unapplied.js";
+import { idleShareSettings, reloadedShares, unappliedShareSettings } from "./shares/unapplied.js";
 import { exportWarnings, principalOfAccount } from "./shares/nfs-exports.js";
 import { type Aliases, aliasesOf } from "./shares/overlap.js";
 import {
@@ -28,7 +28,6 @@ import {
   type Host,
   REMOVED,
   type Share,
-  withFields,
 } from "./shares/share-catalog.js";
 import { rightsDigest, rightsOf } from "./shares/share-settings.js";
 
@@ -52,6 +51,7 @@ export class Rights {
   private readonly opened = new Map<string, Share>();
   private copying = Promise.resolve();
   private records: readonly v1.IShareRecord[] = [];
+  private members: () => Iterable<v1.IMemberRecord> = () => [];
   private inForce: Catalog;
   private readonly host: Host;
   /** Null: something has changed since they were asked for. */
@@ -122,6 +122,7 @@ export class Rights {
 
   /** From now on the shares that are defined in the cluster count. */
   followShares(replica: Pick<Replica, "state" | "onEvents" | "onResync">): void {
+    this.members = () => replica.state.members();
     const definitions = (records: readonly v1.IShareRecord[]) =>
       JSON.stringify(records.flatMap(({ name, definition }) => (definition ? [name, definition] : [])));
     const changed = () => {
@@ -210,17 +211,15 @@ export class Rights {
       ...idleShareSettings(this.inForce.shares),
       ...this.unapplied(),
     ];
-    return [...new Set([...this.inForce.warnings, ...this.doubts])];
+    const members = changedMembers(this.atStart, this.written, [...this.members()]);
+    return [...new Set([...this.inForce.warnings, ...this.doubts, ...members])];
   }
 
   /** What the file says, and is not in force. */
   private unapplied(): string[] {
-    const changed = changedSettings(this.atStart, this.written);
     return [
       ...unappliedShareSettings(this.written.shares, this.rules.shares, this.records, this.host),
-      ...(changed.length === 0
-        ? []
-        : [`the change of ${changed.join(", ")} takes effect when the node restarts`]),
+      ...changedSettings(this.atStart, this.written),
     ];
   }
 
@@ -309,12 +308,7 @@ export class Rights {
   private take({ shares, tls, console }: NodeConfig): void {
     const before = this.rules;
     const rules: Rules = {
-      shares: before.shares.map((share) => {
-        const fresh = shares.find(({ name }) => name === share.name) ?? share;
-        const reloaded = withFields(share, fresh, fieldsWith("reload"));
-        // That setting changes only with a restart.
-        return share.continuouslyAvailable === false ? { ...reloaded, nfs: undefined } : reloaded;
-      }),
+      shares: reloadedShares(before.shares, shares),
       operators: tls === undefined || !this.hasTls ? before.operators : tls.operators,
       consoleOperators: console?.operators ?? before.consoleOperators,
     };

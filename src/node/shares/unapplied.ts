@@ -1,7 +1,7 @@
 /** What a node's configuration file says of its shares, and the node does not do. `status` and `--check` warn of each. */
 import type { v1 } from "../../wire/index.js";
 import { quoted } from "../../wire/shell.js";
-import { SHARE_FIELDS, type ShareField, TAKES_EFFECT } from "../schema/share.js";
+import { fieldsWith, SHARE_FIELDS, type ShareField, TAKES_EFFECT } from "../schema/share.js";
 import {
   catalogOf,
   CHANGED,
@@ -11,7 +11,18 @@ import {
   REMOVED,
   restartWarning,
   type Share,
+  withFields,
 } from "./share-catalog.js";
+
+/** The shares of a running node, after it has taken up what it can of those that are `written` in its file. */
+export function reloadedShares(before: readonly Share[], written: readonly Share[]): Share[] {
+  return before.map((share) => {
+    const fresh = written.find(({ name }) => name === share.name) ?? share;
+    const reloaded = withFields(share, fresh, fieldsWith("reload"));
+    // That setting changes only with a restart.
+    return share.continuouslyAvailable === false ? { ...reloaded, nfs: undefined } : reloaded;
+  });
+}
 
 /** `written`: the file as it is now. `loaded`: as far as the node has taken it up. */
 export function unappliedShareSettings(
