@@ -3,10 +3,13 @@ import { parseHash } from "../auth/users/passwords.js";
 import { recordOf, stillInFile, userOf } from "../auth/users/records.js";
 import {
   checkGroup,
+  checkIds,
   checkLabel,
   checkName,
   checkSid,
+  gidsAmong,
   groupAmong,
+  groupIdsOf,
   groupKey,
   type Membership,
   plainName,
@@ -17,6 +20,7 @@ import type { Users } from "../auth/users/users.js";
 import type { Replica } from "../replica/api.js";
 import type { Clock } from "../runtime/api.js";
 import { supports } from "../state/index.js";
+import { NFS_SYS } from "../wire/caller.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
@@ -61,11 +65,17 @@ export class UsersAdmin {
       : [...new Set([...users.inFile.keys(), ...Array.from(replica.state.users(), ({ key }) => key)])];
     const rest = keys.filter((key) => key > (request.pageToken ?? "")).sort();
     const page = rest.slice(0, Math.min(request.limit || limits.pageMax, limits.pageMax));
+    const gids = gidsAmong(users.members());
     const infos = page.flatMap((key): v1.IUserInfo[] => {
       const user = this.find(key);
       if (user === undefined) return [];
       const { name, principal, ntHash, password, tokens, inCluster = false } = user;
-      const identity = { sid: user.sid ?? "", groups: (user.groups ?? []).map((group) => group.name) };
+      const identity = {
+        sid: user.sid ?? "",
+        groups: (user.groups ?? []).map((group) => group.name),
+        ids: user.ids ?? null,
+        groupIds: groupIdsOf(user, gids),
+      };
       const ways = {
         smb: ntHash !== null,
         password: password !== null,
@@ -128,15 +138,19 @@ export class UsersAdmin {
   }
 
   private checkStorable(users: readonly User[]): void {
-    const user = users.find(({ sid, groups }) => sid !== undefined || groups?.length);
-    if (user === undefined || supports(this.parts.replica.state.cluster(), "userSids")) return;
-    throw new HoldfastError(
-      ErrorCode.NOT_SUPPORTED,
-      `a member runs a version that cannot store the groups or SID of ${user.name}`,
-      {
+    const cluster = this.parts.replica.state.cluster();
+    const tooOld = (what: string) =>
+      new HoldfastError(ErrorCode.NOT_SUPPORTED, `a member runs a version that cannot store ${what}`, {
         next: "holdfast status -o wide shows which; upgrade it",
-      },
-    );
+      });
+    for (const { name, principal, sid, ids, groups = [] } of users) {
+      if (principal === NFS_SYS)
+        throw invalid(`the principal ${NFS_SYS} is reserved for NFS clients`, "choose another");
+      if ((sid !== undefined || groups.length > 0) && !supports(cluster, "userSids"))
+        throw tooOld(`the groups or SID of ${name}`);
+      if ((ids !== undefined || groups.some(({ gid }) => gid !== undefined)) && !supports(cluster, "userIds"))
+        throw tooOld(`the uid or gids of ${name}`);
+    }
   }
 
   private checkGuarded(): void {
@@ -214,10 +228,26 @@ function changed(
       if (!request.sid) return { user, what: "has the derived SID" };
       return { user: { ...user, sid: checkSid(request.sid) }, what: "has a new SID" };
     }
+    case "set-ids": {
+      if (!request.ids) return { user: { ...there, ids: undefined }, what: "has no uid" };
+      const ids = checkIds({ uid: request.ids.uid ?? 0, gid: request.ids.gid ?? 0 });
+      return { user: { ...there, ids }, what: `has uid ${ids.uid} and gid ${ids.gid}` };
+    }
+    case "set-gid": {
+      if (!isMember) throw invalid(`${name} is not in the group ${group}`, "holdfast users list");
+      const gid = request.gid ?? undefined;
+      const all = (there.groups ?? []).map((each) =>
+        groups.includes(each) ? each : checkGroup({ ...each, gid }),
+      );
+      return {
+        user: { ...there, groups: all },
+        what: `has ${gid === undefined ? "no gid" : `gid ${gid}`} for the group ${group}`,
+      };
+    }
     default:
       throw invalid(
         `there is no action ${JSON.stringify(action)}`,
-        "passwd, disable, remove, add-token, remove-token, add-group, remove-group or set-sid",
+        "passwd, disable, remove, add-token, remove-token, add-group, remove-group, set-sid, set-ids or set-gid",
       );
   }
 }
@@ -236,6 +266,7 @@ function checked(record: v1.IUserRecord): User {
     principal: record.principal || `user:${plainName(name)}`,
     tokens,
     ...(user.sid === undefined ? {} : { sid: checkSid(user.sid) }),
+    ...(user.ids === undefined ? {} : { ids: checkIds(user.ids) }),
     ...(user.groups === undefined ? {} : { groups: user.groups.map(checkGroup) }),
   };
 }

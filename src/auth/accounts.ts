@@ -1,7 +1,7 @@
 import { keepLast } from "../runtime/keep-last.js";
 import { parseSid, WellKnownSid } from "../wire/sid.js";
 import { type Identity, IMPLICIT_SIDS, localSid, PrincipalList, sidOfPrincipal } from "./identity.js";
-import { groupKey, type Membership, plainName } from "./users/users-file.js";
+import { gidsAmong, groupKey, type Membership, plainName, type UserIds } from "./users/users-file.js";
 
 /** A user or a group that a SID stands for. */
 export interface Account {
@@ -51,10 +51,12 @@ const WELL_KNOWN: readonly Account[] = [
   { sid: WellKnownSid.BUILTIN_USERS, domain: "BUILTIN", name: "Users", kind: "alias" },
 ];
 
-/** The SIDs that records name, and the groups of each principal. Several users may share a principal. */
+/** The SIDs and ids that records name, and the groups of each principal. Several users may share a principal. */
 interface Memberships {
   readonly userSids: Map<string, string>;
   readonly groupSids: Map<string, string>;
+  readonly userIds: Map<string, UserIds>;
+  readonly gids: ReadonlyMap<string, number>;
   readonly groupsOf: Map<string, Set<string>>;
 }
 
@@ -92,7 +94,7 @@ export class ClusterAccounts implements Accounts {
     const plain = { name: principal, sids, groups };
     if (groups.includes(ADMINISTRATORS) || this.administrators.includes(plain))
       sids.push(WellKnownSid.BUILTIN_ADMINISTRATORS);
-    const identity = { ...plain, sids: [...new Set(sids)] };
+    const identity = { ...plain, sids: [...new Set(sids)], ...this.posixOf(principal, groups) };
     this.identities.set(principal, identity);
     keepLast(this.identities, IDENTITIES_MAX);
     return identity;
@@ -123,6 +125,15 @@ export class ClusterAccounts implements Accounts {
     return wellKnown ?? this.sources.domain?.()?.lookupName(rest) ?? null;
   }
 
+  private posixOf(principal: string, groups: readonly string[]): Pick<Identity, "posix"> {
+    const { userIds, gids } = this.membershipsNow();
+    const ids = userIds.get(principal);
+    if (ids === undefined) return {};
+    return {
+      posix: { ...ids, gids: [...new Set([ids.gid, ...groups.flatMap((group) => gids.get(group) ?? [])])] },
+    };
+  }
+
   private userSid(principal: string): string {
     const named = this.membershipsNow().userSids.get(principal) ?? sidOfPrincipal(principal);
     return named ?? localSid(this.sources.clusterId, principal);
@@ -142,12 +153,22 @@ export class ClusterAccounts implements Accounts {
 
   private membershipsNow(): Memberships {
     if (this.memberships !== null) return this.memberships;
-    const found: Memberships = { userSids: new Map(), groupSids: new Map(), groupsOf: new Map() };
-    // Where records disagree the lowest SID wins, so that nodes agree whatever the order of their records.
+    const members = [...(this.sources.members?.() ?? [])];
+    const found: Memberships = {
+      userSids: new Map(),
+      groupSids: new Map(),
+      userIds: new Map(),
+      gids: gidsAmong(members),
+      groupsOf: new Map(),
+    };
+    // Where records disagree the lowest SID and the highest ids win, so that nodes agree whatever the order of their records.
     const name = (sids: Map<string, string>, key: string, sid: string | undefined) => {
       if (sid !== undefined && sid <= (sids.get(key) ?? sid)) sids.set(key, sid);
     };
-    for (const { principal, sid, groups = [] } of this.sources.members?.() ?? []) {
+    for (const { principal, sid, ids, groups = [] } of members) {
+      const other = found.userIds.get(principal);
+      if (ids && (!other || (ids.uid - other.uid || ids.gid - other.gid) > 0))
+        found.userIds.set(principal, ids);
       name(found.userSids, principal, sid);
       for (const group of groups) {
         const key = groupKey(group.name);

@@ -302,14 +302,24 @@ export interface UserView {
   /** Their labels. */
   readonly tokens: readonly string[];
   readonly groups: readonly string[];
+  readonly ids: { readonly uid: number; readonly gid: number } | null;
+  readonly groupIds: readonly { readonly name: string; readonly gid: number }[];
   readonly inCluster: boolean;
   readonly inFile: boolean;
 }
 
 export interface UserChange {
-  readonly action: "add" | "passwd" | "disable" | "remove" | `${"add" | "remove"}-${"token" | "group"}`;
+  readonly action:
+    | "add"
+    | "passwd"
+    | "disable"
+    | "remove"
+    | `${"add" | "remove"}-${"token" | "group"}`
+    | "set-ids"
+    | "set-gid";
+  /** The user; of "set-gid", the group. */
   readonly name: string;
-  /** The password, the token's label or the group. */
+  /** The password, the token's label, the group, `UID:GID` or the gid. */
   readonly value: string;
 }
 

@@ -1,6 +1,14 @@
 import { randomBytes } from "node:crypto";
 import { type AskedCluster, askAny, askInTurn, pages } from "../admin/ask.js";
-import { checkPassword, newToken, nodeWithUserInFile } from "../admin/users.js";
+import {
+  checkPassword,
+  gidOf,
+  idsOf,
+  listedIds,
+  membersOf,
+  newToken,
+  nodeWithUserInFile,
+} from "../admin/users.js";
 import { formatHash, hashPassword, ntHash, tokenDigest } from "../auth/users/passwords.js";
 import { stillInFile } from "../auth/users/records.js";
 import { checkName } from "../auth/users/users-file.js";
@@ -12,8 +20,10 @@ import type { UserChange, UserChanged, UserView } from "./picture.js";
 export async function listUsers(cluster: AskedCluster): Promise<UserView[]> {
   const views: UserView[] = [];
   for await (const { users } of pages(cluster, "ListUsers", { stale: false }))
-    for (const { name, principal, smb, password, tokens, groups, inCluster, inFile } of users)
-      views.push({ name, principal, smb, password, tokens, groups, inCluster, inFile });
+    for (const user of users) {
+      const { name, principal, smb, password, tokens, groups, inCluster, inFile } = user;
+      views.push({ name, principal, smb, password, tokens, groups, ...listedIds(user), inCluster, inFile });
+    }
   return views;
 }
 
@@ -25,7 +35,7 @@ export async function changeUser(
 ): Promise<UserChanged> {
   checkName(name);
   const send = async (request: v1.IChangeUserRequest): Promise<UserChanged> => {
-    await askInTurn(cluster, "ChangeUser", { action, ...request, name, requestedBy });
+    await askInTurn(cluster, "ChangeUser", { action, name, ...request, requestedBy });
     return { token: "" };
   };
   switch (action) {
@@ -56,6 +66,14 @@ export async function changeUser(
     case "add-group":
     case "remove-group":
       return send({ group: value });
+    case "set-ids":
+      return send({ ids: idsOf(value) });
+    case "set-gid": {
+      const gid = gidOf(value);
+      for (const member of membersOf(name, await listUsers(cluster)))
+        await send({ name: member, group: name, gid });
+      return { token: "" };
+    }
     default:
       throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, `there is no action ${JSON.stringify(action)}`);
   }

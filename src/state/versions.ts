@@ -104,6 +104,8 @@ const FEATURES = {
   readOnlyExports: 11,
   /** A share may have `modes`. Its NFS exports may lack `as`, and have `squash`, `anonUid`, `anonGid` and `secure`. */
   modes: 11,
+  /** A user may have a uid and a gid, and a group a gid. */
+  userIds: 11,
   /** A share's definition can be dropped, and says which of its fields operators have set. */
   shareResets: 11,
   /** A directory is not renamed if an open file below it would get a path beyond the limits. */

@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { UsersAdmin } from "../../src/admin-server/users.js";
 import { ntHash } from "../../src/auth/users/passwords.js";
+import { parseUsers } from "../../src/auth/users/users-file.js";
 import { Users } from "../../src/auth/users/users.js";
 import { checkedConfig } from "../../src/node/check-config.js";
 import { checkConfig, loadConfig } from "../../src/node/config.js";
@@ -13,6 +14,7 @@ import { Rights } from "../../src/node/rights.js";
 import { sharesDigest } from "../../src/node/shares/share-catalog.js";
 import { rightsDigest } from "../../src/node/shares/share-settings.js";
 import { nullLog } from "../../src/runtime/null.js";
+import { NFS_SYS, provenName } from "../../src/wire/caller.js";
 import type { v1 } from "../../src/wire/index.js";
 import { limits } from "../../src/wire/limits.js";
 import { PosixClient } from "../filenode/posix-client.js";
@@ -22,6 +24,7 @@ import { replicaOf } from "../protocols/users/replica.js";
 
 const members = [{ name: "n1", raftId: 1, grpc: "127.0.0.1:7401", http: "127.0.0.1:7501" }];
 const ANNA = { from: "192.0.2.0/25", as: "user:anna" };
+const BY_UID = { from: "192.0.2.0/24" };
 const BEN = { from: "192.0.2.0/24", as: "user:ben" };
 
 const rawOf = (share: object, more: object = {}) => ({
@@ -57,6 +60,11 @@ describe("NFS exports", () => {
       [as("user:OFFICE\\anna"), /a local user, as user:NAME/],
       [as("cert:anna"), /user:NAME, or anonymous$/],
       [as("user:"), /user:NAME, or anonymous$/],
+      [as("nfs:sys"), /user:NAME, or anonymous$/],
+      [{ nfs: [BY_UID] }, /has no account, so the share needs modes/],
+      [{ modes: true, nfs: [{ ...BY_UID, as: null }] }, /as is empty/],
+      [{ modes: true, acls: true }, /modes cannot be used with acls/],
+      [{ nfs: [{ ...ANNA, squash: "all" }] }, /cannot have both as and squash/],
       [{ nfs: [ANNA], encrypt: true }, /demo: nfs cannot be used with encrypt/],
       [{ nfs: [ANNA], continuouslyAvailable: false }, /demo: nfs cannot be used with continuouslyAvailable/],
       [{}, /fence.copyOnTakeover/, { fence: { copyOnTakeover: true } }],
@@ -69,9 +77,18 @@ describe("NFS exports", () => {
   });
 
   it("count for the digests, in their order", () => {
-    const variants = [undefined, [ANNA], [ANNA, BEN], [BEN, ANNA], [{ ...ANNA, as: BEN.as }]];
+    const variants = [
+      undefined,
+      [ANNA],
+      [ANNA, BEN],
+      [BEN, ANNA],
+      [{ ...ANNA, as: BEN.as }],
+      [BY_UID],
+      [{ ...BY_UID, squash: "none" }],
+      [{ ...BY_UID, secure: false }],
+    ];
     for (const digest of [rightsDigest, sharesDigest]) {
-      const digests = variants.map((nfs) => digest(configOf({ hidden: true, nfs }).shares));
+      const digests = variants.map((nfs) => digest(configOf({ modes: true, nfs }).shares));
       assert.equal(new Set(digests).size, variants.length);
     }
   });
@@ -101,8 +118,36 @@ describe("NFS exports", () => {
     assert.deepEqual(warnings({ nfs: ["0.0.0.0=anna"] }), [
       "the NFS export to 0.0.0.0 matches no client: write 0.0.0.0/0 for all",
     ]);
+    const byUid = { modes: true, nfs: [BY_UID] };
+    assert.deepEqual(warnings({ ...byUid, users: ["nfs:sys"] }), []);
+    assert.match(warnings({ ...byUid, users: ["user:anna"] }).join(), /serves nobody: nfs:sys is not among/);
+    assert.match(warnings({ ...byUid, writers: [] }).join(), /is read-only: nfs:sys is not among/);
     for (const networks of [["192.0.2.7"], ["192.0.0.0/16"], ["::ffff:192.0.2.0/120"]])
       assert.deepEqual(warnings({ nfs: [ANNA, "*=anna"], networks }), []);
+  });
+
+  it("squash root and need a low port by default, unless they have an account", () => {
+    const nfs = ["::1=anonymous", "::2", "::3(all_squash,anonuid=0,insecure)"];
+    const exposure = new Rights(configOf({ modes: true, nfs }), nullLog).exposures?.get("demo");
+    assert.deepEqual(
+      ["::1", "::2", "::3", "::4"].map((address) => exposure?.nfsExport(address)),
+      [
+        { principal: "anonymous", readOnly: false, secure: false },
+        {
+          principal: "nfs:sys",
+          readOnly: false,
+          secure: true,
+          authSys: { squash: "root", anonUid: 65534, anonGid: 65534 },
+        },
+        {
+          principal: "nfs:sys",
+          readOnly: true,
+          secure: false,
+          authSys: { squash: "all", anonUid: 0, anonGid: 65534 },
+        },
+        null,
+      ],
+    );
   });
 
   describe("at a running node", () => {
@@ -163,6 +208,39 @@ describe("NFS exports", () => {
         assert.deepEqual([principal(), await handlesLater()], [null, 0]);
         assert.match(rights.warnings.join(), /serves nobody: user:anna is disabled, or not in the cluster/);
       });
+
+    it("believe no uid while modes waits for a restart", async () => {
+      write({ modes: true, nfs: [BY_UID, ANNA] });
+      await rights.reload();
+      assert.equal(principal(), null);
+      assert.match(rights.warnings.join(), /serves nobody until modes is in effect/);
+    });
+
+    it("give their account its ids at once, and the gid of a group to all its members", async () => {
+      const ids = () => rights.identityOf("user:anna").posix;
+      await admin.change({ name: "ben", action: "add-group", group: "wheel" });
+      await admin.change({ name: "ben", action: "set-gid", group: "wheel", gid: 0 });
+      await admin.change({ name: "anna", action: "add-group", group: "Wheel" });
+      await admin.change({ name: "anna", action: "add-group", group: "sales" });
+      await admin.change({ name: "ben", action: "remove" });
+      assert.equal(ids(), undefined);
+      await admin.change({ name: "anna", action: "set-ids", ids: { uid: 2001, gid: 100 } });
+      await admin.change({ name: "anna", action: "passwd", ntHash: ntHash("another") });
+      assert.deepEqual(ids(), { uid: 2001, gid: 100, gids: [100, 0] });
+      await admin.change({ name: "anna", action: "set-gid", group: "wheel" });
+      assert.deepEqual(ids()?.gids, [100]);
+      await admin.change({ name: "anna", action: "set-ids" });
+      assert.equal(ids(), undefined);
+    });
+
+    it("have a principal that no user or certificate gets", async () => {
+      await assert.rejects(admin.change({ name: "anna", action: "disable", principal: NFS_SYS }), /reserved/);
+      assert.throws(() => parseUsers(`anna:*:*:${NFS_SYS}`), /reserved/);
+      assert.equal(
+        provenName({ getAuthContext: () => ({ sslPeerCertificate: { subject: { CN: NFS_SYS } } }) }),
+        "",
+      );
+    });
 
     it("outlast a new password, and follow the file", async () => {
       await admin.change({ name: "anna", action: "passwd", ntHash: ntHash("another") });

@@ -12,15 +12,17 @@ export interface UserRecords {
 
 export const NO_RECORDS: UserRecords = { user: () => undefined, users: () => [] };
 
-export function membershipOf({ name, principal, sid, groups }: v1.IUserRecord): Membership {
+export function membershipOf({ name, principal, sid, ids, groups }: v1.IUserRecord): Membership {
   const members = (groups ?? []).map((group) => ({
     name: group.name ?? "",
     ...(group.sid ? { sid: group.sid } : {}),
+    ...(typeof group.gid === "number" ? { gid: group.gid } : {}),
   }));
   return {
     name: name ?? "",
     principal: principal ?? "",
     ...(sid ? { sid } : {}),
+    ...(ids ? { ids: { uid: ids.uid ?? 0, gid: ids.gid ?? 0 } } : {}),
     ...(members.length > 0 ? { groups: members } : {}),
   };
 }
@@ -36,10 +38,27 @@ export function userOf(record: v1.IUserRecord): User {
   };
 }
 
-export function recordOf({ name, principal, ntHash, password, tokens, sid, groups }: User): v1.IUserRecord {
+export function recordOf({
+  name,
+  principal,
+  ntHash,
+  password,
+  tokens,
+  sid,
+  ids,
+  groups = [],
+}: User): v1.IUserRecord {
   const passwordHash = password === null ? "" : formatHash(password);
   const secrets = { ntHash, passwordHash, tokens: [...tokens] };
-  return { key: plainName(name), name, principal, ...secrets, sid: sid ?? "", groups: [...(groups ?? [])] };
+  return {
+    key: plainName(name),
+    name,
+    principal,
+    ...secrets,
+    sid: sid ?? "",
+    ids: ids ?? null,
+    groups: groups.map((group) => ({ ...group, gid: group.gid ?? null })),
+  };
 }
 
 /** Why a user is not removed from the cluster: the one in a file would count again, with the password that it has there. */

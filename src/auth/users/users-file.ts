@@ -2,6 +2,7 @@ import { NFS_SYS } from "../../wire/caller.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { limits } from "../../wire/limits.js";
 import { parseSid } from "../../wire/sid.js";
+import { posixIdOf } from "../../wire/typed-values.js";
 import { formatHash, parseHash, type PasswordHash } from "./passwords.js";
 
 /** A local group, as the record of one of its members names it. It exists as long as it has a member. */
@@ -9,6 +10,14 @@ export interface Group {
   readonly name: string;
   /** Absent: the SID that another member's record names, or else a derived one. */
   readonly sid?: string;
+  /** Absent: the gid that another member's record names, or else none. */
+  readonly gid?: number | undefined;
+}
+
+/** The uid and the primary gid with which a user is checked on a share with `modes`. */
+export interface UserIds {
+  readonly uid: number;
+  readonly gid: number;
 }
 
 /** The part of a user from which its identity follows. */
@@ -19,6 +28,7 @@ export interface Membership {
   readonly principal: string;
   /** Absent: derived from the principal. */
   readonly sid?: string;
+  readonly ids?: UserIds | undefined;
   /** The first is the primary group. */
   readonly groups?: readonly Group[];
 }
@@ -55,6 +65,7 @@ type Line = { readonly kind: "account"; readonly account: Account } | Detail;
 type Detail =
   | { readonly kind: "token"; readonly name: string; readonly token: Token }
   | { readonly kind: "sid"; readonly name: string; readonly sid: string }
+  | { readonly kind: "uid"; readonly name: string; readonly ids: UserIds }
   | { readonly kind: "group"; readonly name: string; readonly group: Group };
 
 const LINE_END = /\r\n?|\n/;
@@ -94,13 +105,42 @@ function isName(name: string): boolean {
   return name.length <= NAME_LENGTH_MAX && /^[^\p{C}:\\/@#"]+$/u.test(name) && name.trim() === name;
 }
 
-/** The group with its SID in canonical form. Throws if the name or the SID is not valid. */
-export function checkGroup({ name, sid }: Group): Group {
+/** The group with its SID in canonical form. Throws if the name, the SID or the gid is not valid. */
+export function checkGroup({ name, sid, gid }: Group): Group {
   if (!isName(name) || name.includes("$") || parseSid(name) !== null)
     throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, `${JSON.stringify(name)} cannot be a group's name`, {
       next: `${NAME_WORDS}; a group's name has no $ and is not a SID`,
     });
-  return sid === undefined ? { name } : { name, sid: checkSid(sid) };
+  return {
+    name,
+    ...(sid !== undefined && { sid: checkSid(sid) }),
+    ...(gid !== undefined && { gid: posixIdOf(String(gid), "gid") }),
+  };
+}
+
+/** Throws unless both are valid ids. */
+export function checkIds({ uid, gid }: Readonly<Record<keyof UserIds, number | string>>): UserIds {
+  return { uid: posixIdOf(String(uid), "uid"), gid: posixIdOf(String(gid), "gid") };
+}
+
+/** By `groupKey`. Where records disagree the highest gid wins, so that nodes agree whatever the order of their records. */
+export function gidsAmong(members: Iterable<Membership>): Map<string, number> {
+  const gids = new Map<string, number>();
+  for (const { groups = [] } of members)
+    for (const { name, gid } of groups)
+      if (gid !== undefined) gids.set(groupKey(name), Math.max(gid, gids.get(groupKey(name)) ?? 0));
+  return gids;
+}
+
+/** Those of a user's groups that have a gid. */
+export function groupIdsOf(
+  { groups = [] }: Membership,
+  gids: ReadonlyMap<string, number>,
+): { name: string; gid: number }[] {
+  return groups.flatMap(({ name }) => {
+    const gid = gids.get(groupKey(name));
+    return gid === undefined ? [] : [{ name, gid }];
+  });
 }
 
 /** The canonical form of a SID. Throws if the text is not one. */
@@ -112,12 +152,15 @@ export function checkSid(text: string): string {
   });
 }
 
-/** A group for a new member. It repeats the SID that other members name, so that the SID outlasts their membership. */
+/** A group for a new member. It repeats the SID and gid that other members name, so that these outlast their membership. */
 export function groupAmong(members: Iterable<Membership>, name: string): Group {
   const key = groupKey(name);
-  for (const { groups = [] } of members)
-    for (const group of groups) if (group.sid !== undefined && groupKey(group.name) === key) return group;
-  return { name };
+  const all = [...members];
+  const withOwnSid = all
+    .flatMap(({ groups = [] }) => groups)
+    .find((group) => group.sid !== undefined && groupKey(group.name) === key);
+  const gid = gidsAmong(all).get(key);
+  return { name, ...withOwnSid, ...(gid !== undefined && { gid }) };
 }
 
 /** Throws unless a token may have this label. */
@@ -159,6 +202,9 @@ function withDetail(user: User, line: Detail, at: number): User {
     case "sid":
       if (user.sid !== undefined) reject(at, `${line.name} has two SIDs`);
       return { ...user, sid: line.sid };
+    case "uid":
+      if (user.ids !== undefined) reject(at, `${line.name} has two uids`);
+      return { ...user, ids: line.ids };
     case "group":
       if (groups.some(({ name }) => groupKey(name) === groupKey(line.group.name)))
         reject(at, `${line.name} is in the group ${line.group.name} twice`);
@@ -195,10 +241,25 @@ export function withSid(text: string, name: string, sid: string | null): string 
   return sid === null ? rest : `${rest}${name}:*:$sid$${sid}\n`;
 }
 
+/** The text in which a user has these ids, or none. */
+export function withIds(text: string, name: string, ids: UserIds | null): string {
+  const rest = edited(text, name, (line) => (line?.kind === "uid" ? null : "keep"));
+  return ids === null ? rest : `${rest}${name}:*:$ids$${ids.uid}$${ids.gid}\n`;
+}
+
+/** The text in which a user's line of the group has this gid, or none. The order of the user's groups stays. */
+export function withGid(text: string, name: string, group: string, gid: number | null): string {
+  return edited(text, name, (line) =>
+    line?.kind === "group" && groupKey(line.group.name) === groupKey(group)
+      ? formatGroup(line.name, { ...line.group, gid: gid ?? undefined })
+      : "keep",
+  );
+}
+
 /** The text in which a user is a member of the group. */
 export function withGroup(text: string, name: string, group: Group): string {
   const rest = withoutGroup(text, name, group.name);
-  return `${rest}${name}:*:$group$${group.name}${group.sid === undefined ? "" : `$${group.sid}`}\n`;
+  return `${rest}${formatGroup(name, group)}\n`;
 }
 
 export function withoutGroup(text: string, name: string, group: string): string {
@@ -234,6 +295,10 @@ function nameOf(line: Line): string {
   return line.kind === "account" ? line.account.name : line.name;
 }
 
+function formatGroup(user: string, { name, sid, gid }: Group): string {
+  return `${user}:*:$group$${[name, sid, gid].join("$").replace(/\$+$/, "")}`;
+}
+
 function formatAccount({ name, ntHash, password, principal }: Account): string {
   const secrets = `${ntHash?.toString("hex") ?? "*"}:${password === null ? "*" : formatHash(password)}`;
   return `${name}:${secrets}${principal === undefined ? "" : `:${principal}`}`;
@@ -251,7 +316,7 @@ function parseLine(raw: string, at: number): Line | null {
   const token = TOKEN.exec(secret);
   if (token !== null)
     return { kind: "token", name, token: { label: token[1] ?? "", digest: token[2] ?? "" } };
-  if (/^\$(sid|group)\$/.test(secret)) return identityLine(name, [secret, ...principals].join(":"), at);
+  if (/^\$(sid|ids|group)\$/.test(secret)) return identityLine(name, [secret, ...principals].join(":"), at);
   if (nt !== "*" && !NT_HASH.test(nt)) reject(at, "the NT hash is neither 32 hex digits nor *");
   const password = secret === "*" ? null : parseHash(secret);
   if (password === null && secret !== "*")
@@ -267,12 +332,19 @@ function parseLine(raw: string, at: number): Line | null {
   };
 }
 
-/** `$sid$SID`, `$group$NAME` or `$group$NAME$SID`. */
+/** `$sid$SID`, `$ids$UID$GID`, `$group$NAME`, `$group$NAME$SID`, or `$group$NAME$SID$GID`, where the SID may be empty. */
 function identityLine(name: string, field: string, at: number): Detail {
   try {
-    const [, group, sid] = /^\$group\$([^$]*)(?:\$(.*))?$/s.exec(field) ?? [];
-    if (group === undefined) return { kind: "sid", name, sid: checkSid(field.slice("$sid$".length)) };
-    return { kind: "group", name, group: checkGroup({ name: group, ...(sid === undefined ? {} : { sid }) }) };
+    if (field.startsWith("$sid$")) return { kind: "sid", name, sid: checkSid(field.slice("$sid$".length)) };
+    const [, kind, first = "", ...rest] = field.split("$");
+    if (kind === "ids") return { kind: "uid", name, ids: checkIds({ uid: first, gid: rest.join("$") }) };
+    const gid = rest.length > 1 ? posixIdOf(rest.slice(1).join("$"), "gid") : undefined;
+    const sid = gid !== undefined && rest[0] === "" ? undefined : rest[0];
+    return {
+      kind: "group",
+      name,
+      group: checkGroup({ name: first, gid, ...(sid !== undefined && { sid }) }),
+    };
   } catch (error) {
     return reject(at, HoldfastError.from(error).message);
   }

@@ -1,17 +1,22 @@
 import { askInTurn, pages } from "../../admin/ask.js";
-import { nodeWithUserInFile } from "../../admin/users.js";
+import { listedIds, nodeWithUserInFile } from "../../admin/users.js";
 import { formatHash, type PasswordHash } from "../../auth/users/passwords.js";
 import { readUsersFileSync } from "../../auth/users/read-file.js";
 import { stillInFile } from "../../auth/users/records.js";
 import {
+  gidsAmong,
   groupAmong,
+  groupIdsOf,
   groupKey,
   parseUsers,
   plainName,
   type Token,
   type User,
+  type UserIds,
   withAccount,
+  withGid,
   withGroup,
+  withIds,
   withoutGroup,
   withoutToken,
   withoutUser,
@@ -34,6 +39,8 @@ export interface UserRow {
   readonly groups: readonly string[];
   /** Null: derived from the principal. */
   readonly sid: string | null;
+  readonly ids: UserIds | null;
+  readonly groupIds: readonly { readonly name: string; readonly gid: number }[];
   /** Where the user is kept; absent in the list of a file. */
   readonly source?: string;
 }
@@ -55,6 +62,8 @@ export interface UserStore {
   removeGroup(name: string, group: string): Promise<void>;
   /** Null: the derived one. */
   setSid(name: string, sid: string | null): Promise<void>;
+  setIds(name: string, ids: UserIds | null): Promise<void>;
+  setGid(name: string, group: string, gid: number | null): Promise<void>;
   list(): Promise<UserRow[]>;
 }
 
@@ -82,13 +91,26 @@ function inCluster(context: CliContext): UserStore {
     addGroup: (name, group) => change({ name, action: "add-group", group }),
     removeGroup: (name, group) => change({ name, action: "remove-group", group }),
     setSid: (name, sid) => change({ name, action: "set-sid", sid: sid ?? "" }),
+    setIds: (name, ids) => change({ name, action: "set-ids", ids }),
+    setGid: (name, group, gid) => change({ name, action: "set-gid", group, gid }),
     async list() {
       const rows: UserRow[] = [];
       for await (const { users } of pages(context, "ListUsers", { stale: context.stale }))
-        for (const { name, principal, smb, password, tokens, groups, sid, inCluster, inFile } of users) {
+        for (const user of users) {
+          const { name, principal, smb, password, tokens, groups, sid, inCluster, inFile } = user;
           const source = inCluster ? (inFile ? "cluster, hides file" : "cluster") : "file";
           const webdav = password || tokens.length > 0;
-          rows.push({ name, principal, smb, webdav, tokens, groups, sid: sid || null, source });
+          rows.push({
+            name,
+            principal,
+            smb,
+            webdav,
+            tokens,
+            groups,
+            sid: sid || null,
+            ...listedIds(user),
+            source,
+          });
         }
       return rows;
     },
@@ -135,17 +157,22 @@ function inFile(file: string): UserStore {
         throw usageError(`${name} is not in the group ${group}`, list);
       }),
     setSid: (name, sid) => edit(name, (text) => withSid(text, name, sid)),
-    list: async () =>
-      [...readUsersFileSync(file).users.values()].map(
-        ({ name, principal, ntHash, password, tokens, groups = [], sid = null }) => ({
-          name,
-          principal,
-          smb: ntHash !== null,
-          webdav: password !== null || tokens.length > 0,
-          tokens: tokens.map((token) => token.label),
-          groups: groups.map((group) => group.name),
-          sid,
-        }),
-      ),
+    setIds: (name, ids) => edit(name, (text) => withIds(text, name, ids)),
+    setGid: (name, group, gid) => edit(name, (text) => withGid(text, name, group, gid)),
+    async list() {
+      const users = [...readUsersFileSync(file).users.values()];
+      const gids = gidsAmong(users);
+      return users.map((user) => ({
+        name: user.name,
+        principal: user.principal,
+        smb: user.ntHash !== null,
+        webdav: user.password !== null || user.tokens.length > 0,
+        tokens: user.tokens.map((token) => token.label),
+        groups: (user.groups ?? []).map((group) => group.name),
+        sid: user.sid ?? null,
+        ids: user.ids ?? null,
+        groupIds: groupIdsOf(user, gids),
+      }));
+    },
   };
 }

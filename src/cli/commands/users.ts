@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { askInTurn } from "../../admin/ask.js";
-import { newToken } from "../../admin/users.js";
+import { gidOf, idsOf, membersOf, newToken } from "../../admin/users.js";
 import { hashPassword, ntHash, tokenDigest } from "../../auth/users/passwords.js";
 import { readUsersFileSync } from "../../auth/users/read-file.js";
 import { recordOf } from "../../auth/users/records.js";
@@ -81,6 +81,25 @@ export async function setSid(context: CliContext, name: string, sid: string, fil
   return EXIT.ok;
 }
 
+/** `holdfast users ids NAME UID:GID`. */
+export async function setIds(context: CliContext, name: string, ids: string, file?: string): Promise<number> {
+  await userStore(context, file).setIds(name, idsOf(ids));
+  return EXIT.ok;
+}
+
+/** `holdfast users gid GROUP GID`. If it is interrupted, it can be run again. */
+export async function setGid(
+  context: CliContext,
+  group: string,
+  text: string,
+  file?: string,
+): Promise<number> {
+  const gid = gidOf(text);
+  const store = userStore(context, file);
+  for (const name of membersOf(group, await store.list())) await store.setGid(name, group, gid);
+  return EXIT.ok;
+}
+
 /** `holdfast users remove NAME`. */
 export async function removeUser(
   context: CliContext,
@@ -132,7 +151,17 @@ const COLUMNS: readonly Column<UserRow>[] = [
   { title: "WEBDAV", show: (row) => row.webdav },
   { title: "TOKENS", show: (row) => row.tokens.join(", ") },
 ];
-const GROUPS: Column<UserRow> = { title: "GROUPS", show: (row) => row.groups.join(", ") };
+const IDS: Column<UserRow> = {
+  title: "UID:GID",
+  show: ({ ids }) => (ids ? `${ids.uid}:${ids.gid}` : "none"),
+};
+const GROUPS: Column<UserRow> = {
+  title: "GROUPS",
+  show({ groups, groupIds }) {
+    const withGid = new Map(groupIds.map(({ name, gid }) => [name, `${name} (${gid})`]));
+    return groups.map((name) => withGid.get(name) ?? name).join(", ");
+  },
+};
 const SOURCE: Column<UserRow> = { title: "SOURCE", show: (row) => row.source ?? "" };
 
 /** `holdfast users list`. */
@@ -140,6 +169,7 @@ export async function listUsers(context: CliContext, file?: string): Promise<num
   const rows = await userStore(context, file).list();
   const columns = [
     ...COLUMNS,
+    ...(rows.some(({ ids }) => ids !== null) ? [IDS] : []),
     ...(rows.some(({ groups }) => groups.length > 0) ? [GROUPS] : []),
     ...(file === undefined ? [SOURCE] : []),
   ];

@@ -1,5 +1,13 @@
 import { stringify } from "yaml";
-import { parseUsers, plainName, withAccount, withGroup, withSid } from "../../auth/users/users-file.js";
+import {
+  gidsAmong,
+  groupKey,
+  parseUsers,
+  plainName,
+  withAccount,
+  withGroup,
+  withSid,
+} from "../../auth/users/users-file.js";
 import { printable } from "../../wire/format.js";
 import { editUsersFile } from "../commands/users-edit.js";
 import { type CliContext, usageError } from "../context.js";
@@ -89,5 +97,9 @@ function withUser(text: string, { name, ntHash, mayLogIn, sid, groups }: SambaUs
   const keeps = known !== undefined && (mayLogIn || ntHash === null || !known.ntHash?.equals(ntHash));
   const account = { name, ntHash: mayLogIn ? ntHash : null, password: known?.password ?? null };
   const listed = withSid(keeps ? text : withAccount(text, account), name, sid);
-  return groups.reduce((result, group) => withGroup(result, name, group), listed);
+  const gids = gidsAmong(known ? [known] : []);
+  return groups.reduce(
+    (result, group) => withGroup(result, name, { ...group, gid: gids.get(groupKey(group.name)) }),
+    listed,
+  );
 }

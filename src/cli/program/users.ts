@@ -66,6 +66,26 @@ export function addUsers(program: Command): void {
         (await commands()).setSid(context, name, sid, o.users),
       ),
     );
+  addCommand(users, "ids <name> <uid:gid>", {
+    does: 'Set the uid and primary gid of a user, for shares with modes; "none" removes them',
+    examples: ["holdfast users ids alice 2001:2001"],
+  })
+    .addOption(file())
+    .action(
+      action<[string, string, FileOption]>(async (context, name, ids, o) =>
+        (await commands()).setIds(context, name, ids, o.users),
+      ),
+    );
+  addCommand(users, "gid <group> <gid>", {
+    does: 'Set the gid of a local group, for shares with modes; "none" removes it',
+    examples: ["holdfast users gid sales 3000"],
+  })
+    .addOption(file())
+    .action(
+      action<[string, string, FileOption]>(async (context, group, gid, o) =>
+        (await commands()).setGid(context, group, gid, o.users),
+      ),
+    );
   addCommand(users, "list", {
     does: "List the users and their credentials",
     examples: ["holdfast users list"],

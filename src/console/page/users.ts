@@ -1,7 +1,7 @@
 import type { Picture, UserChange, UserChanged, UserView } from "../picture.js";
-import { button, el, keep, table } from "./dom.js";
+import { button, el, keep, table, textInput } from "./dom.js";
 import { domainSection } from "./domain.js";
-import { ask, askFields, confirmed, type Field, tell } from "./question.js";
+import { ask, askFields, askForm, confirmed, type Field, tell } from "./question.js";
 import { visible } from "./words.js";
 
 const NEW_PASSWORD: readonly Field[] = [
@@ -20,7 +20,7 @@ export function usersPage(): { readonly root: HTMLElement; refresh(): void; show
     "div",
     {},
     el("div", { class: "top" }, el("h1", {}, "Users"), add),
-    table(["User", "Password for", "Groups", "WebDAV tokens", ""], 1, rows),
+    table(["User", "Password for", "uid:gid", "Groups", "WebDAV tokens", ""], 1, rows),
     note,
     domain.root,
   );
@@ -56,6 +56,35 @@ export function usersPage(): { readonly root: HTMLElement; refresh(): void; show
       const { token } = await change("add-token", name, label);
       return el("p", {}, "Copy the token now; it is not shown again.", el("code", { class: "token" }, token));
     });
+  const setIds = ({ name, ids, groups, groupIds }: UserView) => {
+    const field = (
+      label: string,
+      placeholder: string,
+      value: string,
+      action: UserChange["action"],
+      of: string,
+    ) => {
+      const input = textInput({ value, placeholder });
+      const save = async () => input.value === value || change(action, of, input.value.trim() || "none");
+      return { root: el("label", { class: "field" }, visible(label), input), save };
+    };
+    const gidOf = (group: string) => String(groupIds.find((each) => each.name === group)?.gid ?? "");
+    const fields = [
+      field("uid:gid", "Such as 2001:2001", idsText(ids), "set-ids", name),
+      ...groups.map((group) =>
+        field(`gid of ${group}, for all its members`, "", gidOf(group), "set-gid", group),
+      ),
+    ];
+    const hint = "Shares with POSIX modes check these numbers. A user without a uid is nobody there.";
+    askForm(
+      `Set the ids of ${name}`,
+      [el("p", { class: "hint" }, hint), ...fields.map((each) => each.root)],
+      "Save",
+      async () => {
+        for (const { save } of fields) await save();
+      },
+    );
+  };
 
   /** A button for a change that needs a confirmation and no input. */
   const confirmButton = (
@@ -76,11 +105,13 @@ export function usersPage(): { readonly root: HTMLElement; refresh(): void; show
     return made;
   };
 
-  const row = ({ name, smb, password, groups, tokens, inCluster, inFile }: UserView): Element => {
+  const row = (user: UserView): Element => {
+    const { name, smb, password, groups, groupIds, tokens, inCluster, inFile } = user;
+    const withGid = new Map(groupIds.map((each) => [each.name, `${each.name} (${each.gid})`]));
     const tag = (text: string, remove: Element) => el("span", { class: "tag first" }, visible(text), remove);
     const groupTag = (group: string) =>
       tag(
-        group,
+        withGid.get(group) ?? group,
         confirmButton(
           "×",
           `Remove ${name} from ${group}`,
@@ -109,6 +140,12 @@ export function usersPage(): { readonly root: HTMLElement; refresh(): void; show
           el("span", { class: "under" }, inCluster ? "overrides the users file" : "in the users file"),
       ),
       el("td", { class: "wide" }, protocols || "none"),
+      el(
+        "td",
+        { class: "wide wrap" },
+        user.ids !== null && el("span", { class: "tag first" }, idsText(user.ids)),
+        button("Set ids…", () => setIds(user)),
+      ),
       el(
         "td",
         { class: "wide wrap" },
@@ -154,6 +191,8 @@ function dependentsOf(user: string): Promise<string[]> {
     (error: Error) => [`Perhaps shares and exports, which cannot be read now: ${error.message}`],
   );
 }
+
+const idsText = (ids: UserView["ids"]) => (ids ? `${ids.uid}:${ids.gid}` : "");
 
 function samePassword([first = "", second]: readonly string[]): string {
   if (first !== second) throw new Error("The two passwords differ.");

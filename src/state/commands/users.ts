@@ -17,9 +17,13 @@ export function setUser(tx: Tx, command: Decoded<v1.ISetUser>): v1.ICommandResul
     return fail(ErrorCode.NOT_SUPPORTED, "a member runs a version that keeps no users", {
       next: "holdfast status -o wide shows which; upgrade it, or use a users file",
     });
+  const given = orEmpty(command.user, v1.UserRecord);
   const user = userRecord({
-    ...orEmpty(command.user, v1.UserRecord),
+    ...given,
     changedRevision: tx.revision,
+    ...(!tx.has("userIds")
+      ? { ids: null, groups: given.groups.map((group) => ({ ...group, gid: null })) }
+      : {}),
     ...(!tx.has("userSids") ? { sid: "", groups: [] } : {}),
   });
   const problem = firstProblem(

@@ -3,6 +3,7 @@ import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { checkedConfig } from "../../../src/node/check-config.js";
+import { loadConfig } from "../../../src/node/config.js";
 import { definitionsFile } from "../../../src/node/shares/definitions-copy.js";
 import { WITHIN_MS } from "../../access/guarded-node.js";
 import { until } from "../../until.js";
@@ -69,6 +70,24 @@ describe("a share that both the configuration file and the cluster define", () =
     await assert.rejects(node.change("reset", "plans"), /follows the configuration file already/);
   });
 
+  it("--check names what waits for a restart, and status a member that only the file has", async () => {
+    await node.start([plans]);
+    const file = node.configure([{ ...plans, modes: true, hidden: true }], { deferCommits: false });
+    assert.deepEqual(
+      checkedConfig({ file, env: {}, settings: [] }).filter((line) => line.includes("restarts")),
+      [
+        "warning: share plans: the change of modes takes effect when the node restarts",
+        "warning: the change of deferCommits takes effect when the node restarts",
+      ],
+    );
+    const { cluster } = loadConfig({ file, env: {}, settings: [] });
+    const n2 = { name: "n2", raftId: 2, grpc: "127.0.0.2:7401", http: "127.0.0.2:7501" };
+    node.configure([plans], { cluster: { ...cluster, members: [...cluster.members, n2] } });
+    await until("status names n2", WITHIN_MS, async () =>
+      /the change of n2 in cluster.members/.test((await node.state()).warnings?.join() ?? ""),
+    );
+  });
+
   it("is served again after its removal, and keeps the layers that it was opened with", async () => {
     await node.start([plans]);
     await node.change("remove", "plans");
@@ -110,6 +129,10 @@ describe("a share that both the configuration file and the cluster define", () =
     );
     assert.match((await set("--writers", "sid:1")).text, /at n1: --writers has "sid:1": a SID/);
     await assert.rejects(node.change("set", "plans", { readOnly: null }), /did you mean writers: \[\]\?/);
+    await node.rpc("Admin/ChangeUser", { name: "k8s", action: "add-group", group: "wheel" });
+    await holdfast("users", "ids", "k8s", "0:0");
+    await holdfast("users", "gid", "Wheel", "0");
+    assert.match((await holdfast("users", "list")).text, /^K8s .* 0:0 +wheel \(0\)/m);
     assert.deepEqual(await holdfast("users", "remove", "k8s"), {
       code: 0,
       text:

@@ -104,6 +104,8 @@ describe("users in the cluster", () => {
       password: false,
       tokens: ["phone"],
       sid: "",
+      ids: null,
+      groupIds: [],
       groups: [],
     };
     assert.deepEqual(first.users?.[0], { ...anna, inCluster: true, inFile: false });
