@@ -1,5 +1,6 @@
 /** `hosts allow` and `hosts deny` as a list of networks. What names no address never lets a client in, and may keep any out. */
 import { isIPv4, isIPv6, SocketAddress } from "node:net";
+import { parseNetwork } from "../../wire/networks.js";
 import { listOf, type Parameters, Untranslatable } from "./smb-conf.js";
 
 /** Sorted ranges that do not touch, each from its first address to the one after its last. IPv6 lies above IPv4. */
@@ -72,8 +73,22 @@ function parseItem(item: string): Addresses | null {
       ? Number(suffix ?? width)
       : /^(1*)0*$/.exec(mask.toString(2).padStart(32, "0"))?.[1]?.length;
   if (bits === undefined || !(bits <= width)) return null;
-  const size = 1n << BigInt(width - bits);
-  return [[first - (first % size), first - (first % size) + size]];
+  return blockAround(first, bits);
+}
+
+function blockAround(address: bigint, prefixBits: number): Addresses {
+  const size = 1n << BigInt((address < IPV6 ? 32 : 128) - prefixBits);
+  return [[address - (address % size), address - (address % size) + size]];
+}
+
+/** The addresses of `networks` that are in none of `removed`, all in CIDR notation. Any other text stands for no address. */
+export function networksWithout(networks: readonly string[], removed: readonly string[]): string[] {
+  const addressesOf = (text: string): Addresses => {
+    const { address = "", bits = 0 } = parseNetwork(text) ?? {};
+    const first = numberOf(address);
+    return first === null ? [] : blockAround(first, bits);
+  };
+  return without(union(...networks.map(addressesOf)), union(...removed.map(addressesOf))).flatMap(blocksOf);
 }
 
 function numberOf(address: string): bigint | null {

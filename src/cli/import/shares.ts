@@ -4,7 +4,7 @@
  */
 import { checkShares } from "../../node/config.js";
 import { shareSchema } from "../../node/schema/share.js";
-import { aliasesOf, overlapOf } from "../../node/shares/overlap.js";
+import { aliasesOf, overlapOf, type Placed } from "../../node/shares/overlap.js";
 import { NodeExitError } from "../../runtime/exit-codes.js";
 import type { SambaAccounts } from "./accounts.js";
 import { networksOf } from "./networks.js";
@@ -209,7 +209,7 @@ function bytesOf(size = ""): number {
 }
 
 /** Throws Untranslatable where a node would reject the share, or withhold it. */
-async function checkAsNode(entry: ShareEntry, before: readonly ShareEntry[]): Promise<void> {
+export async function checkAsNode(entry: Placed, before: readonly Placed[]): Promise<void> {
   const issue = shareSchema.safeParse(entry).error?.issues[0];
   if (issue !== undefined) throw new Untranslatable(`${issue.path.join(".")}: ${issue.message}`);
   const all = [...before, entry];

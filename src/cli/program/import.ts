@@ -11,13 +11,13 @@ const mount = () =>
     "where the CephFS or GlusterFS volume of a share is mounted; repeat for each",
   ).argParser(collect);
 
-/** `import`: taking over from Samba. */
+/** `import`: taking over from Samba or an NFS server. */
 export function addImport(program: Command): void {
   const parent = addCommand(program, "import", {
     group: "Files and users",
-    does: "Import shares, users and ACLs from Samba",
+    does: "Import shares and files from Samba or an NFS server",
     globals: "output",
-    notes: "Run as root on the Samba server. Nothing changes without --apply.",
+    notes: "Run as root on the old server. Nothing changes without --apply.",
   });
   addCommand(parent, "samba", {
     does: "Print Samba's shares as configuration, and copy its users",
@@ -31,6 +31,18 @@ export function addImport(program: Command): void {
     .action(
       action<[ImportSambaOptions]>(async (context, o) =>
         (await import("../import/samba.js")).importSamba(context, o),
+      ),
+    );
+  addCommand(parent, "nfs [files...]", {
+    does: "Print the exports of Linux's NFS server or of NFS-Ganesha as configuration",
+    examples: ["holdfast import nfs", "holdfast import nfs /etc/ganesha/ganesha.conf"],
+    notes:
+      "It reads /etc/exports and /etc/exports.d unless files are named.\nWhat Holdfast cannot express is left out and named: exit code 3.",
+  })
+    .addOption(mount())
+    .action(
+      action<[string[], { mount?: string[] }]>(async (context, files, o) =>
+        (await import("../import/nfs/command.js")).importNfs(context, files, o.mount),
       ),
     );
   addCommand(parent, "files <share>", {

@@ -1,0 +1,115 @@
+/** What the blocks of a ganesha.conf export, by ganesha-export-config(8). */
+import { resolve } from "node:path";
+import { optionProblem, type Squash } from "../../../wire/export-entries.js";
+import { booleanOf, posixIdOf, wordsOf } from "../../../wire/typed-values.js";
+import { type Block, parseBlocks } from "./ganesha-syntax.js";
+import {
+  type ClientRule,
+  type ConfigFile,
+  ignored,
+  networksOfClients,
+  type ServerExport,
+  syntaxError,
+} from "./server-export.js";
+
+const TRANSLATED = wordsOf(
+  "export_id path pseudo clients access_type squash sectype privilegedport anonymous_uid anonymous_gid protocols transports",
+);
+const SQUASH: readonly (readonly [RegExp, Squash])[] = [
+  [/^root(_?id)?(_?squash)?$/, "root"],
+  [/^all(_?squash|_?anonymous)?$/, "all"],
+  [/^(no_root_squash|none|noidsquash)$/, "none"],
+];
+/** The backends whose paths are those of this host. */
+const LOCAL_FSALS = ["vfs", "xfs", "gpfs", "lustre"];
+
+const within = (parents: readonly Block[], name: string) =>
+  parents.flatMap(({ blocks }) => blocks.filter((block) => block.name === name));
+
+/** A parameter of the first of the blocks that has it. */
+function parameterOf(blocks: readonly Block[], name: string): Block["parameters"][number] | undefined {
+  for (const { parameters } of blocks) {
+    const [first, ...others] = parameters.filter((parameter) => parameter.name === name);
+    const other = others.find(({ values }) => values.join() !== first?.values.join());
+    if (other !== undefined) throw syntaxError(other.where, `${name} is set twice`);
+    if (first !== undefined) return first;
+  }
+  return undefined;
+}
+
+const textOf = (blocks: readonly Block[], name: string) => parameterOf(blocks, name)?.values.join();
+
+export function parseGanesha(files: readonly ConfigFile[]): ServerExport[] {
+  const tops = files.map(parseBlocks);
+  const defaults = within(tops, "export_defaults");
+  return within(tops, "export").flatMap((block) => {
+    const fsal = within([block], "fsal");
+    const backend = textOf(fsal, "name")?.toLowerCase() ?? "";
+    if (backend === "pseudo") return [];
+    const path = backend === "gluster" ? (textOf(fsal, "volpath") ?? "/") : textOf([block], "path");
+    if (path === undefined) throw syntaxError(block.where, "this export has no Path");
+    const volume = volumeOf(backend, fsal);
+    const isDirectory = path.startsWith("/") && (volume !== null || LOCAL_FSALS.includes(backend));
+    const own = within([block], "client");
+    const clients = own.length > 0 ? own : within(defaults, "client");
+    const names = [block, ...clients, ...defaults].flatMap(({ parameters }) =>
+      parameters.map(({ name }) => name),
+    );
+    return {
+      path: resolve("/", path),
+      volume,
+      pseudoPath: resolve("/", textOf([block], "pseudo") ?? path),
+      rules: [
+        ...clients.flatMap((client) =>
+          clientsOf(client).map((each) => ruleOf(each, [client, block, ...defaults])),
+        ),
+        ruleOf("*", [block, ...defaults]),
+      ],
+      ...(!isDirectory && {
+        problem: `its Path and its FSAL (${backend || "none"}) name no directory that Holdfast can serve`,
+      }),
+      notes: ignored(names.filter((name) => !TRANSLATED.includes(name))),
+    };
+  });
+}
+
+function volumeOf(backend: string, fsal: readonly Block[]): string | null {
+  if (backend === "ceph") return textOf(fsal, "filesystem") || "cephfs";
+  return backend === "gluster" ? (textOf(fsal, "volume") ?? null) : null;
+}
+
+function clientsOf({ parameters }: Block): string[] {
+  return parameters.flatMap(({ name, values }) => (name === "clients" ? values.flatMap(wordsOf) : []));
+}
+
+/** `blocks`: a permission that one does not set comes from the next. */
+function ruleOf(clients: string, blocks: readonly Block[]): ClientRule {
+  const read = <T>(
+    name: string,
+    otherwise: string,
+    parse: (text: string, where: string) => T | undefined,
+  ): T => {
+    const { values = [otherwise], where = "" } = parameterOf(blocks, name) ?? {};
+    const value = parse(values.join().toLowerCase(), `${where}: ${name}`);
+    if (value === undefined) throw syntaxError(where, `${name} cannot be ${JSON.stringify(values.join())}`);
+    return value;
+  };
+  // Some versions take this address for every host.
+  const rule = { clients, networks: clients === "0.0.0.0" ? null : networksOfClients(clients), grant: null };
+  const access = read("access_type", "none", (text) => /^(none|r[ow]|mdonly(_ro)?)$/.exec(text)?.[0]);
+  if (access === "none") return rule;
+  if (access.startsWith("mdonly")) return { ...rule, loss: "access to metadata alone has no equivalent" };
+  if (!read("sectype", "sys", wordsOf).includes("sys")) return { ...rule, loss: optionProblem("sec=krb5") };
+  if (!read("xprtsec", "none", wordsOf).includes("none"))
+    return { ...rule, loss: optionProblem("xprtsec=tls") };
+  if (!read("protocols", "4", (text) => /[34]/.test(text)))
+    return { ...rule, loss: "its protocol is not NFS" };
+  const squash = read("squash", "root", (text) => SQUASH.find(([names]) => names.test(text))?.[1]);
+  const id = (name: string) =>
+    read(name, "-2", (text, where) =>
+      posixIdOf(/^-\d+$/.test(text) ? String(2 ** 32 + Number(text)) : text, where),
+    );
+  const anonymous = squash === "none" ? {} : { anonUid: id("anonymous_uid"), anonGid: id("anonymous_gid") };
+  const secure = read("privilegedport", "false", booleanOf);
+  return { ...rule, grant: { readOnly: access === "ro", squash, ...anonymous, secure } };
+}
