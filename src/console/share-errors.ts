@@ -10,6 +10,7 @@ export const LABELS: Readonly<Record<string, string>> = {
   networks: "Networks",
   nfs: "NFS exports",
   acls: "Windows ACLs",
+  modes: "POSIX modes",
   encrypt: "Require encryption",
   hidden: "Hide from lists",
 };
@@ -24,7 +25,10 @@ export function inFormWords(thrown: unknown, settings: Readonly<Record<string, u
   ) => new HoldfastError(code, text, next === undefined ? {} : { next });
   const reason = message
     .replace(/^share [^:]*: (configuration: (shares: [^:]*: )?)?/, "")
-    .replace(/^nfs(?= cannot)/, "NFS exports");
+    .replace(/^nfs(?= cannot)/, "NFS exports")
+    .replace(/^modes cannot be used with acls/, "POSIX modes cannot be used with Windows ACLs");
+  if (/^the NFS export to \S+ has no account/.test(reason))
+    return told("NFS exports by uid need POSIX modes", "turn those on, or choose an account");
   if (/^share [^:]* exists already$/.test(message)) return told(`Name: ${message}`, "choose another");
   if (/^share [^:]* has open files$/.test(message))
     return told(

@@ -341,8 +341,8 @@ function checkModes({ name, acls, modes, nfs = [] }: ParsedConfig["shares"][numb
   for (const entry of nfs) {
     if (entry.as === undefined && !modes)
       reject(
-        `${where}: the NFS export to ${entry.from} has no account, so the share needs modes`,
-        "set modes: true to check each user by uid, or name one account for all with as: user:NAME",
+        `${where}: the NFS export to ${entry.from} has no account, so the share needs modes: true (--modes)`,
+        "set that to check each user by uid, or name one account for all with as: user:NAME",
       );
     const idle = (["squash", "anonUid", "anonGid"] as const).find((field) => entry[field] !== undefined);
     if (entry.as !== undefined && idle !== undefined)

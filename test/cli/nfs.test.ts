@@ -25,10 +25,10 @@ describe("NFS on the command line", () => {
       nfs: [{ from: "::1", as: "anonymous" }, ANNA],
     });
     assert.deepEqual(settingsFrom({ nfs: [""] }), { nfs: null });
-    assert.throws(
-      () => settingsFrom({ nfs: ["192.0.2.0/24"] }),
-      /--nfs 192.0.2.0\/24 is not NETWORK=ACCOUNT/,
-    );
+    assert.deepEqual(settingsFrom({ modes: true, nfs: ["192.0.2.0/24"] }), {
+      modes: true,
+      nfs: [{ from: ANNA.from }],
+    });
   });
 
   it("up exports to loopback, and only when asked", () => {
@@ -54,6 +54,7 @@ describe("NFS on the command line", () => {
           [{}, [undefined, undefined]],
           [{ nfs }, exported],
           [{}, exported],
+          [{ modes: true, nfs: ["::1(rw)"] }, [exported[0], [{ from: "::1" }]]],
           [{ address: "127.0.0.3", nfs: [""] }, ["127.0.0.3:8901", []]],
         ] as const) {
           const config = checkConfig(document.toJS(), "/");

@@ -105,7 +105,7 @@ async function typeAccount(list: string, text: string): Promise<void> {
 
 async function addExport(network: string, account: string): Promise<void> {
   await chooseAccount("NFS exports", account);
-  await group("NFS exports").getByRole("textbox").last().fill(network);
+  await group("NFS exports").getByRole("textbox", { name: "Network" }).last().fill(network);
 }
 
 describe("the console's pages for administrators", function () {
@@ -244,6 +244,13 @@ describe("the console's pages for administrators", function () {
     await click("Add group");
     await submit("sales");
     await row("anna").getByText("sales").waitFor();
+    await click("Set ids");
+    await dialog().getByLabel("uid:gid").fill("2001:0");
+    await dialog().getByLabel("gid of sales").fill("3000");
+    await fitsEveryWidth("user-ids");
+    await press("Save");
+    await row("anna").getByText("sales (3000)").waitFor();
+    await row("anna").getByText("2001:0").waitFor();
     await click("New token");
     await submit("phone");
     const token = await dialog().locator(".token").innerText();
@@ -614,6 +621,19 @@ describe("a share's whole life in the console of up --nfs", function () {
     await press("Reset");
     await untilChanged();
     await demo.getByText("NFS to 127.0.0.0/8 as demo").waitFor();
+  });
+
+  it("exports by uid, once the share has modes", async () => {
+    await change();
+    await addExport("127.0.0.9", "Each user by uid");
+    await dialog().getByRole("combobox", { name: "Squash" }).selectOption({ label: "Trust root" });
+    await press("Save");
+    assert.match(await rejection(), /^NFS exports by uid need POSIX modes/);
+    await dialog().getByLabel("POSIX modes").check();
+    await fitsEveryWidth("up-by-uid");
+    await press("Save");
+    await untilChanged();
+    await row("plans").getByText("NFS to 127.0.0.9 by uid, with root").waitFor();
   });
 
   it("removes the share, and leaves its files", async () => {

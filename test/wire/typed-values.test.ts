@@ -97,6 +97,22 @@ describe("typed values", () => {
       assert.throws(() => exportsOf(text, "--nfs"), { message: /^--nfs/ }, text);
   });
 
+  it("exports as exports(5) spells them", () => {
+    const typed =
+      "::1=anna ::2(sync,no_subtree_check) 10.0.0.0/255.0.0.0 (rw, all_squash, anonuid = 7),::3 ::4(secure)=ben *(rw,no_root_squash,insecure,fsid=3)";
+    assert.deepEqual(exportsOf(typed, "--nfs").map(exportText), [
+      "::1=user:anna",
+      "::2(ro)",
+      "10.0.0.0/8(rw,all_squash,anonuid=7)",
+      "::3(rw)",
+      "::4(secure)=user:ben",
+      "0.0.0.0/0(rw,no_root_squash,insecure)",
+      "::/0(rw,no_root_squash,insecure)",
+    ]);
+    for (const option of ["sec=krb5", "crossmnt", "fsid=0", "xprtsec=tls", "no_rootsquash"])
+      assert.throws(() => exportsOf(`*(rw,${option})`, "--nfs"), new RegExp(`cannot have ${option}: `));
+  });
+
   it("any text is rejected with a next step, or gives exports that read back", () => {
     const parts = [
       LAN,
@@ -106,6 +122,7 @@ describe("typed values", () => {
       "=",
       "=anna",
       "(ro)",
+      "(rw,all_squash,anongid=0)",
       "(",
       ")",
       ",",

@@ -14,6 +14,7 @@ export interface SettingFlags {
   readonly writers?: readonly string[];
   readonly networks?: readonly string[];
   readonly nfs?: readonly string[];
+  readonly modes?: boolean;
   readonly set?: readonly string[];
 }
 
@@ -99,7 +100,7 @@ export function settingsFrom(flags: SettingFlags): Record<string, unknown> {
       text === "" ? [] : shareValue(field, text, `--${field}`),
     ]),
   );
-  const settings = new Map<string, unknown>();
+  const settings = new Map<string, unknown>(flags.modes ? [["modes", true]] : []);
   for (const [field, value] of [...ofSet, ...ofLists]) {
     const before = settings.get(field);
     if (Array.isArray(before) && Array.isArray(value)) settings.set(field, [...before, ...value]);

@@ -41,6 +41,7 @@ export interface InitOptions {
   readonly host?: readonly string[];
   readonly share?: readonly string[];
   readonly nfs?: readonly string[];
+  readonly modes?: boolean;
   readonly storage?: string;
   readonly mount: string;
   readonly vip?: string;
@@ -72,6 +73,7 @@ const FLAGS = [
 const OF_PLAN = [
   "host",
   "share",
+  "modes",
   "nfs",
   "storage",
   "vip",
@@ -220,7 +222,11 @@ async function planOf(options: InitOptions, resolve: Resolver): Promise<Plan> {
   const hasNfs = nfs.length > 0;
   const settings = {
     // A copy for each, or the YAML would have aliases.
-    shares: shares.map((share) => (hasNfs ? { ...share, nfs: structuredClone(nfs) } : share)),
+    shares: shares.map((share) => ({
+      ...share,
+      ...(options.modes && { modes: true }),
+      ...(hasNfs && { nfs: structuredClone(nfs) }),
+    })),
     ...(fence && { fence }),
   };
   if (virtualIp === undefined && options.vrrpId !== undefined)

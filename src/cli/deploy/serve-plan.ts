@@ -25,7 +25,9 @@ export interface ServeOptions {
   readonly address?: string;
   readonly basePort?: number;
   readonly adopt?: boolean;
-  /** `NETWORK=ACCOUNT`. Absent: the share's exports stay as they are. */
+  /** Absent: the share keeps its setting. */
+  readonly modes?: boolean;
+  /** Absent: the share's exports stay as they are. */
   readonly nfs?: readonly string[];
 }
 
@@ -39,7 +41,10 @@ const defaultAddress = () => externalAddresses()[0]?.address ?? "127.0.0.1";
 
 const nfsPort = ({ grpc, smb }: Plan["ports"]) => (smb === STANDARD_PORTS.smb ? NFS_PORT : grpc + NFS_OFFSET);
 
-export function newPlan(share: LocalShare, { address = "0.0.0.0", basePort, nfs = [] }: ServeOptions): Plan {
+export function newPlan(
+  share: LocalShare,
+  { address = "0.0.0.0", basePort, modes, nfs = [] }: ServeOptions,
+): Plan {
   const uid = process.getuid?.() ?? 0;
   const base = basePort ?? STANDARD_PORTS.grpc;
   const high = {
@@ -60,7 +65,7 @@ export function newPlan(share: LocalShare, { address = "0.0.0.0", basePort, nfs 
     mount: share.path,
     uid,
     ports: hasNfs ? { ...ports, nfs: nfsPort(ports) } : ports,
-    settings: { shares: [hasNfs ? { ...share, nfs: exports } : share] },
+    settings: { shares: [{ ...share, ...(modes && { modes }), ...(hasNfs && { nfs: exports }) }] },
   };
   return listeningOn(checkPlan(plan, HELP), address);
 }
@@ -97,7 +102,8 @@ export async function laterPlan(former: Former, share: LocalShare, options: Serv
       `${path} serves with --base-port ${plan.ports.grpc}`,
       "start it like that, or choose another data directory with --data",
     );
-  const served = await withShare({ ...former, plan: withAddress(former, options.address) }, share);
+  const added = await withShare({ ...former, plan: withAddress(former, options.address) }, share);
+  const served = options.modes ? withField({ ...former, plan: added }, share, "modes", true) : added;
   return options.nfs === undefined ? served : withExports({ ...former, plan: served }, share, options.nfs);
 }
 
@@ -157,27 +163,33 @@ async function withShare({ path, plan, config, document }: Former, share: LocalS
   return { ...plan, settings: { ...plan.settings, shares } };
 }
 
-/** Replaces a share's exports. With the first one, NFS begins to listen where SMB does. */
-function withExports(
+/** Sets the field of a share that the flag of that name stands for. */
+function withField(
   { path, plan, config, document }: Former,
   { name }: LocalShare,
-  words: readonly string[],
+  field: "modes" | "nfs",
+  value: unknown,
 ): Plan {
-  const nfs = exportsFrom(words);
-  if (isDeepStrictEqual(config.shares.find((each) => each.name === name)?.nfs ?? [], nfs)) return plan;
+  if (isDeepStrictEqual(config.shares.find((each) => each.name === name)?.[field] ?? [], value)) return plan;
   if (plan.hosts.length > 1)
     throw usageError(
-      `${path} has grown into a cluster, whose hosts must all have the same exports`,
-      "start it without --nfs, and use holdfast shares set --nfs",
+      `${path} has grown into a cluster, whose hosts must all have the same ${field === "nfs" ? "exports" : "settings"}`,
+      `start it without --${field}, and use holdfast shares set --${field}`,
     );
   const index = (document.toJS() as { shares: LocalShare[] }).shares.findIndex((each) => each.name === name);
-  document.setIn(["shares", index, "nfs"], document.createNode(nfs));
+  document.setIn(["shares", index, field], document.createNode(value));
   const planned = (plan.settings["shares"] ?? []) as LocalShare[];
-  const settings = {
-    ...plan.settings,
-    shares: planned.map((each) => (each.name === name ? { ...each, nfs } : each)),
-  };
-  if (config.nfs !== undefined || nfs.length === 0) return { ...plan, settings };
+  const shares = planned.map((each) => (each.name === name ? { ...each, [field]: value } : each));
+  return { ...plan, settings: { ...plan.settings, shares } };
+}
+
+/** Replaces a share's exports. With the first one, NFS begins to listen where SMB does. */
+function withExports(former: Former, share: LocalShare, words: readonly string[]): Plan {
+  const { config, document } = former;
+  const nfs = exportsFrom(words);
+  const plan = withField(former, share, "nfs", nfs);
+  if (plan === former.plan || config.nfs !== undefined || nfs.length === 0) return plan;
+  const { settings } = plan;
   const host = parseAddress(String(document.getIn(["smb", "listen"])))?.host ?? plan.hosts[0]?.address ?? "";
   const ports = { ...plan.ports, nfs: nfsPort(plan.ports) };
   const listener = { listen: endpoint(host, ports.nfs) };

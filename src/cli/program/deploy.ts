@@ -28,9 +28,10 @@ export function addDeploy(program: Command): void {
       "gRPC port; HTTP, SMB, WebDAV, the console and NFS use the ports 100 to 500 above",
     )
     .option("--data <directory>", "for state and certificates (default: ~/.local/state/holdfast/NAME)")
+    .option("--modes", "enforce each file's owner, group and mode")
     .option(
-      "--nfs <network=account>",
-      "export it over NFS, such as 192.0.2.0/24=user:admin; repeat for each",
+      "--nfs <export>",
+      "export it over NFS: '192.0.2.0/24(rw)' with --modes, or 192.0.2.0/24=user:admin; repeat for each",
       collect,
     )
     .option("--adopt", "take over a directory from a cluster that is stopped for good")
@@ -60,9 +61,10 @@ export function addDeploy(program: Command): void {
       "a share, by default the directory of its name below the mount; repeat for each",
       collect,
     )
+    .option("--modes", "enforce each file's owner, group and mode")
     .option(
-      "--nfs <network=account>",
-      "export the shares over NFS, such as 192.0.2.0/24=user:anna; repeat for each",
+      "--nfs <export>",
+      "export the shares over NFS: '192.0.2.0/24(rw)' with --modes, or 192.0.2.0/24=user:anna; repeat for each",
       collect,
     )
     .option("--vip <ip[/prefix]>", "virtual IP for clients, run by keepalived; or a DNS name for it")

@@ -10,9 +10,10 @@ const withSettings = (command: Command) =>
     .option("--users <list>", "who may use it, such as user:anna,group:staff (default: all)", collect)
     .option("--writers <list>", "which of them may write (default: all)", collect)
     .option("--networks <list>", "from where, such as 192.0.2.0/24,2001:db8::/32 (default: all)", collect)
+    .option("--modes", "enforce each file's owner, group and mode")
     .option(
-      "--nfs <network=account>",
-      "export it over NFS, read-only as 'NETWORK(ro)=ACCOUNT'; repeat for each network, or give '' for none",
+      "--nfs <export>",
+      "export it over NFS: 'NETWORK(OPTIONS)' as in exports(5), or NETWORK=ACCOUNT; repeat for each, or give '' for none",
       collect,
     )
     .option(
@@ -52,6 +53,7 @@ export function addShares(program: Command): void {
       examples: [
         "holdfast shares set plans --writers user:anna,user:ben",
         "holdfast shares set plans --set encrypt=true --set hidden=true",
+        "holdfast shares set home --modes --nfs '192.0.2.0/24(rw,no_root_squash)'",
         "holdfast shares set plans --nfs 192.0.2.0/24=user:anna",
         "holdfast shares set plans --set users=",
       ],

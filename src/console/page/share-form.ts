@@ -16,6 +16,7 @@ type Settings = ShareDefinition["settings"];
 /** The settings that have a checkbox, and their short names in the table. */
 export const SWITCHES = [
   { field: "acls", label: "Windows ACLs", tag: "ACLs" },
+  { field: "modes", label: "POSIX modes", tag: "modes" },
   { field: "encrypt", label: "Require encryption", tag: "encrypted" },
   { field: "hidden", label: "Hide from lists", tag: "hidden" },
 ] as const;

@@ -10,15 +10,20 @@ export interface Control {
   value(): string;
 }
 
-/** An entry of a share's `nfs`. Fields that the form does not know stay as they are. */
+/** An entry of a share's `nfs`. */
 export interface NfsExport {
   readonly from: string;
-  readonly as: string;
+  readonly as?: string | undefined;
   readonly readOnly?: boolean | undefined;
+  readonly squash?: "root" | "all" | "none" | undefined;
+  readonly anonUid?: number | undefined;
+  readonly anonGid?: number | undefined;
+  readonly secure?: boolean | undefined;
 }
 
 interface Row<Entry> {
   readonly parts: readonly Element[];
+  readonly below?: Element;
   /** Several, if a list was pasted. */
   entry(): Entry | Entry[];
 }
@@ -42,6 +47,8 @@ const NETWORKS = {
   add: "Add network",
 };
 const TYPED = "typed";
+/** The principal of exports without an account. */
+const NFS_SYS = "nfs:sys";
 
 /** `names`: those of the entries, in their order. */
 export function accountsControl(
@@ -64,6 +71,7 @@ function accountRow(users: readonly UserView[]): Row<string> {
     el("optgroup", { label: "Users" }, ...users.map(({ name, principal }) => option(principal, name))),
     groups.length > 0 &&
       el("optgroup", { label: "Groups" }, ...groups.map((name) => option(`group:${name}`, name))),
+    option(NFS_SYS, "NFS clients by uid"),
     option(TYPED, "Of a domain, or another…"),
   );
   const typed = textInput({ "aria-label": "Account", required: true, placeholder: "sid:SID or group:SID" });
@@ -91,20 +99,25 @@ export function exportsControl(entries: readonly NfsExport[], users: readonly Us
   const row = (stored?: NfsExport): Row<NfsExport> => {
     const network = networkInput(stored?.from ?? "");
     const accounts = [...users.map(({ name }) => `user:${name}`), "anonymous"];
-    const missing = stored === undefined || accounts.includes(stored.as) ? [] : [stored.as];
+    const missing = stored?.as === undefined || accounts.includes(stored.as) ? [] : [stored.as];
     const choice = accountChoice(
       "Account",
+      option(NFS_SYS, "Each user by uid"),
       ...accounts.map((each) => option(each, bareName(each))),
       ...missing.map((each) => option(each, `${bareName(each)} (not found)`)),
     );
-    choice.value = stored?.as ?? "";
+    choice.value = stored === undefined ? "" : (stored.as ?? NFS_SYS);
+    const byUid = uidOptions(stored);
+    const show = () => (byUid.root.hidden = choice.value !== NFS_SYS);
+    show();
+    choice.addEventListener("change", show);
     const readOnly = el("input", { type: "checkbox", checked: stored?.readOnly === true });
     return {
       parts: [network, choice, el("label", { class: "check" }, readOnly, "Read-only")],
+      below: byUid.root,
       entry: () => ({
-        ...stored,
         from: network.value.trim(),
-        as: choice.value,
+        ...(choice.value === NFS_SYS ? byUid.fields() : { as: choice.value, secure: stored?.secure }),
         readOnly: readOnly.checked || undefined,
       }),
     };
@@ -112,11 +125,53 @@ export function exportsControl(entries: readonly NfsExport[], users: readonly Us
   const list = rowList(entries.map(row), "Add export", row);
   const note =
     "NFS asks for no password: every user at those addresses gets the account's rights. " +
+    "An export by uid believes the ids that those hosts send, and needs POSIX modes. " +
     "The first row that names a client's address counts.";
   return {
     field: "nfs",
     root: group("NFS exports", "exports", el("p", { class: "hint" }, note), list.root, list.add),
     value: () => (list.entries().length === 0 ? "" : JSON.stringify(list.entries())),
+  };
+}
+
+/** The options of an export without an account. */
+function uidOptions(stored: NfsExport | undefined): {
+  readonly root: HTMLElement;
+  fields(): Omit<NfsExport, "from">;
+} {
+  const squash = el(
+    "select",
+    { "aria-label": "Squash" },
+    option("root", "Squash root"),
+    option("all", "Squash all"),
+    option("none", "Trust root"),
+  );
+  squash.value = stored?.squash ?? "root";
+  const idInput = (kind: string, id: number | undefined) =>
+    textInput({
+      "aria-label": `Squashed ${kind}`,
+      placeholder: `to ${kind} 65534`,
+      pattern: " *[0-9]+ *",
+      value: String(id ?? ""),
+    });
+  const [uid, gid] = [idInput("uid", stored?.anonUid), idInput("gid", stored?.anonGid)];
+  const idOf = ({ value }: HTMLInputElement) => (value === "" ? undefined : Number(value));
+  const secure = el("input", { type: "checkbox", checked: stored?.secure !== false });
+  return {
+    root: el(
+      "div",
+      { class: "by-uid" },
+      squash,
+      uid,
+      gid,
+      el("label", { class: "check" }, secure, "Ports below 1024"),
+    ),
+    fields: () => ({
+      squash: squash.value as NfsExport["squash"],
+      anonUid: idOf(uid),
+      anonGid: idOf(gid),
+      secure: secure.checked,
+    }),
   };
 }
 
@@ -164,7 +219,7 @@ function rowList<Entry>(stored: readonly Row<Entry>[], addLabel: string, newRow:
       add.focus();
     });
     remove.setAttribute("aria-label", "Remove this row");
-    const item = el("li", {}, ...row.parts, remove);
+    const item = el("li", {}, ...row.parts, remove, row.below);
     rows.set(item, row);
     root.append(item);
     return item;

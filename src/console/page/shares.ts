@@ -10,6 +10,7 @@ const TAGS: Readonly<Record<string, string>> = { healthy: "good", degraded: "war
 const SPACE_EVERY_MS = 5_000;
 const ACCOUNTS_SHOWN = 3;
 const EXPORTS_SHOWN = 2;
+const BY_UID = { root: "by uid", none: "by uid, with root", all: "with all squashed" };
 
 /** What is known of a share. A withheld one has no `view`, and only operators get `definition`. */
 interface Row {
@@ -201,8 +202,10 @@ function settingsCell({ settings }: ShareDefinition): (Element | string)[] {
     ...SWITCHES.flatMap((each) => (settings[each.field] === true ? [tag(each.tag)] : [])),
     ...exports
       .slice(0, EXPORTS_SHOWN)
-      .map(({ from, as, readOnly }) =>
-        tag(`NFS to ${from} as ${bareName(as)}${readOnly ? ", read-only" : ""}`),
+      .map(({ from, as, readOnly, squash = "root" }) =>
+        tag(
+          `NFS to ${from} ${as === undefined ? BY_UID[squash] : `as ${bareName(as)}`}${readOnly ? ", read-only" : ""}`,
+        ),
       ),
     ...(exports.length > EXPORTS_SHOWN ? [tag(`${exports.length} exports in all`)] : []),
     ...(networks === undefined

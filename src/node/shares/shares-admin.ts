@@ -109,6 +109,7 @@ class SharesAdmin {
             ...this.checkLists(share),
             ...this.parts.rights.exportWarnings([share]),
             ...idleShareSettings([share]),
+            ...this.endOfModes(share),
           ];
     if (isNew && share) await this.checkDirectory(share);
     if (share) await this.checkAcls(share, "give that setting with --set FIELD=true");
@@ -149,13 +150,15 @@ class SharesAdmin {
         throw notNow(`${share.path} at ${config.name} ${overlap}`, "remove that share first");
     }
     await this.checkAcls(share, "give that setting in the configuration file, and restart the node");
-    if (checkOnly) return { warnings: [] };
+    const warnings = this.endOfModes(share);
+    if (checkOnly) return { warnings };
     const { error } = await replica.propose(
       { defineShare: { share: settingsOf(share), replaces, isNew, dropsDefinition: true } },
       { deadlineMs },
     );
     if (error) throw HoldfastError.fromDetail(error);
-    return { warnings: rights.warnings.filter((warning) => warning.startsWith(`share ${name}: `)) };
+    warnings.push(...rights.warnings.filter((warning) => warning.startsWith(`share ${name}: `)));
+    return { warnings };
   }
 
   private checkUnused(name: string): void {
@@ -309,6 +312,11 @@ class SharesAdmin {
         `${where} belongs to another cluster (${owner.clusterName})`,
         `if that is gone for good, add --set 'adopt="${owner.id}"'`,
       );
+  }
+
+  private endOfModes({ name, modes }: Share): string[] {
+    if (modes || !this.all.find((share) => share.name === name)?.modes) return [];
+    return [`share ${name}: the owners and modes of its files no longer protect them`];
   }
 
   /** ACLs must not silently lose their effect. Other changes leave the storage alone, which may hang. */

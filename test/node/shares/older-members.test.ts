@@ -60,6 +60,14 @@ describe("a change of a share while members of an older release run", () => {
     assert.match(await set(10, {}, {}, "reset"), /too old to give a share back/);
   });
 
+  it("stores neither modes nor a secure export", async () => {
+    const secure = { nfs: [{ from: "192.0.2.0/24", as: "anonymous", secure: true }] };
+    for (const settings of [{ modes: true }, { modes: false }, secure]) {
+      assert.match(await set(10, {}, settings), /too old for modes/);
+      assert.equal(await set(11, settings, { hidden: true }), "");
+    }
+  });
+
   it("stores no read-only export, which they would not serve", async () => {
     const settings = { nfs: [{ from: "192.0.2.0/24", as: "anonymous", readOnly: true }] };
     assert.match(await set(10, {}, settings), /too old for read-only exports/);
