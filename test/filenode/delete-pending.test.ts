@@ -161,6 +161,37 @@ describe("a directory does not become delete pending", () => {
     await creating;
   });
 
+  describe("by a removal that has found it empty", () => {
+    const MAKERS: Record<string, (at: Scene) => Promise<unknown>> = {
+      "a mkdir": ({ bob }) => call(bob, { makeDirectory: { share, path } }),
+      "a rename": async ({ bob, handle }) => {
+        await call(bob, { rename: { handle, targetPath: path } });
+        await close(bob, { handle });
+      },
+      "creates under a delegation": async ({ bob }) => {
+        for (const name of ["d/1", "d/2", "d/3"]) await close(bob, await bob.openFile(name, plain()));
+      },
+    };
+    for (const [what, make] of Object.entries(MAKERS))
+      it(`and is overtaken by ${what}`, async () => {
+        const at = await scene();
+        const { alice, bob, until } = at;
+        await alice.openFile("d", WATCHING);
+        const release = at.hold("after list");
+        const remove = { share, path: "d", directory: true };
+        const rejected = alice.refused(
+          ErrorCode.DIRECTORY_NOT_EMPTY,
+          { remove },
+          { request: alice.requestId() },
+        );
+        await assertWaits(rejected);
+        await until(make(at));
+        release();
+        await until(rejected);
+        await until(bob.openFile("d/next", plain()));
+      });
+  });
+
   it("if a name was made in it since it was found empty", async () => {
     const at = await scene();
     const open = await at.alice.openFile("d", DELETING);

@@ -34,7 +34,7 @@ import {
 } from "./holders.js";
 import { deferDelete, isPendingElsewhere, openStreams } from "./streams.js";
 import { appendMark, changedSince, flushedSince, writeMark } from "./names.js";
-import { mayAddName } from "./new-names.js";
+import { mayAddName, noNewEntries } from "./new-names.js";
 import { byHandleId } from "./order.js";
 import { park } from "./parking.js";
 import { followsDirectory, keepOpen, mayResize } from "./posix-names.js";
@@ -384,7 +384,7 @@ function mayDelete(tx: Tx, attempt: EffectAttempt): Step | "done" {
   const conflict = asDeleter(tx, attempt);
   if (conflict !== null) return conflict;
   if (effect.directory) {
-    const below = noneBelow(tx, attempt);
+    const below = noneBelow(tx, attempt) ?? noNewEntries(tx, effect);
     if (below !== null) return below;
   }
   const waiting = breaks(tx, attempt, "delete");

@@ -44,6 +44,14 @@ export function changedSince(tx: Tx, share: string, path: string, revision: numb
   );
 }
 
+/** True when a listing of the directory at this revision may be out of date. */
+export function entriesChangedSince(tx: Tx, share: string, directory: string, revision: number): boolean {
+  const { names } = tx.store;
+  return (
+    Math.max(names.latestBelow(share, directory), names.latestMark(share, entriesMark(directory))) > revision
+  );
+}
+
 /**
  * Any entry of a directory may have changed, in any case variant. Unlike a change of the directory's own name, this hides nothing
  * that a replay is known by.

@@ -36,6 +36,11 @@ export class NameTable {
     return this.#paths.at(share, mark).reduce((latest, { r }) => Math.max(latest, r.revision), 0);
   }
 
+  /** Revision of the latest change of a name below this directory; zero when none is known. */
+  latestBelow(share: string, directory: string): number {
+    return this.#paths.below(share, directory).reduce((latest, { r }) => Math.max(latest, r.revision), 0);
+  }
+
   /** Revision of the latest change that touched what stands at this path; zero when none is known. */
   latestAt(share: string, path: string): number {
     let latest = this.latestMark(share, path);
