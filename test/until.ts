@@ -1,8 +1,12 @@
+/** Between requests to a node that starts, which needs the processor. */
+export const START_POLL_MS = 100;
+
 /** Polls until `check` answers something true; fails at the deadline with the last error or `what`. */
 export async function until<T>(
   what: string,
   withinMs: number,
   check: () => Promise<T> | T,
+  everyMs = 20,
 ): Promise<NonNullable<T>> {
   const deadline = Date.now() + withinMs;
   let last = "";
@@ -16,6 +20,6 @@ export async function until<T>(
     }
     if (Date.now() > deadline)
       throw new Error(`not within ${withinMs} ms: ${what}${last === "" ? "" : ` (${last})`}`);
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    await new Promise((resolve) => setTimeout(resolve, everyMs));
   }
 }

@@ -25,8 +25,7 @@ const OPTIONS = {
   rootDir: ".",
 };
 
-describe("programs of earlier releases", function () {
-  this.timeout(600_000);
+describe("programs of earlier releases", () => {
   const project = mkdtempSync(join(tmpdir(), "holdfast-compat-"));
   /** Where the compiler has a complaint: "release/file", and the name of the check or else the complaint. */
   let complaints: { file: string; check: string; said: string }[];

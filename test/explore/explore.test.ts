@@ -12,8 +12,6 @@ const LIMITS: Limits = {
   nowMs: () => performance.now(),
   deadlineMs: Number.POSITIVE_INFINITY,
 };
-/** Only against one that never ends: what runs beside it may take all but its leavings of the processor. */
-const TIMEOUT_MS = 900_000;
 
 function scope(start: string): Scope {
   const found = SCOPES.find(({ name }) => name.startsWith(start));
@@ -26,9 +24,7 @@ function report(result: SearchResult): string {
   return `${result.scope}: ${result.states} states, depth ${result.depth}\n${path.join("\n")}`;
 }
 
-describe("explore: every world of a small group keeps its promises", function () {
-  this.timeout(TIMEOUT_MS);
-
+describe("explore: every world of a small group keeps its promises", () => {
   const expected: [string, string[]][] = [
     ["elections", ["two leaders of different terms", "something committed"]],
     ["slow disks", ["a leader", "something committed"]],
@@ -50,9 +46,7 @@ describe("explore: every world of a small group keeps its promises", function ()
   }
 });
 
-describe("explore: worlds and their mirror images", function () {
-  this.timeout(TIMEOUT_MS);
-
+describe("explore: worlds and their mirror images", () => {
   // A mirror image that is none would be left out, or lead to worlds at another depth.
   for (const start of ["slow disks", "elections"]) {
     it(`count once, and nothing else is left out: ${scope(start).name}`, () => {
@@ -84,9 +78,7 @@ function byText(x: string, y: string): number {
   return x < y ? -1 : 1;
 }
 
-describe("explore: planted bugs are found", function () {
-  this.timeout(TIMEOUT_MS);
-
+describe("explore: planted bugs are found", () => {
   const bugs: [BugName, string][] = [
     ["voteTwice", "elections"],
     ["voteBeforeDurable", "slow disks"],

@@ -6,7 +6,7 @@ import { askAny, askEach } from "../../src/admin/ask.js";
 import { isFree } from "../../src/cli/free-port.js";
 import { localConfig, type LocalNode } from "../../src/cli/local-cluster.js";
 import { giveToService, isRoot, serviceDirectory, serviceNode, serviceUser } from "../service-user.js";
-import { until } from "../until.js";
+import { START_POLL_MS, until } from "../until.js";
 
 export { until };
 
@@ -220,16 +220,25 @@ export class TestCluster {
   ): Promise<void> {
     await Promise.all(
       names.map((name) =>
-        until(`${name} is ready`, withinMs, async () => {
-          const early = this.running.get(name)?.child.exitCode;
-          if (early !== null && early !== undefined) {
-            throw new Error(`${name} ended with ${early}: ${(await this.running.get(name)?.ended)?.stderr}`);
-          }
-          const response = await fetch(`http://${this.node(name).http}/readyz?verbose&exclude=not-cordoned`);
-          // At the deadline this is what the failure tells.
-          if (!response.ok) throw new Error(await response.text());
-          return true;
-        }),
+        until(
+          `${name} is ready`,
+          withinMs,
+          async () => {
+            const early = this.running.get(name)?.child.exitCode;
+            if (early !== null && early !== undefined) {
+              throw new Error(
+                `${name} ended with ${early}: ${(await this.running.get(name)?.ended)?.stderr}`,
+              );
+            }
+            const response = await fetch(
+              `http://${this.node(name).http}/readyz?verbose&exclude=not-cordoned`,
+            );
+            // At the deadline this is what the failure tells.
+            if (!response.ok) throw new Error(await response.text());
+            return true;
+          },
+          START_POLL_MS,
+        ),
       ),
     );
   }

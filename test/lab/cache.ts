@@ -17,10 +17,14 @@ export async function sh(cwd: string, script: string, ...args: string[]): Promis
 }
 
 /** The cache's directory of this name. If there is none, `fill` gets an empty one. */
-export async function cached(name: string, fill: (directory: string) => Promise<void>): Promise<string> {
-  const directory = join(CACHE, name);
+export async function cached(
+  name: string,
+  fill: (directory: string) => Promise<unknown>,
+  cache = CACHE,
+): Promise<string> {
+  const directory = join(cache, name);
   if (existsSync(directory)) return directory;
-  mkdirSync(CACHE, { recursive: true });
+  mkdirSync(cache, { recursive: true });
   const unfinished = mkdtempSync(`${directory}-unfinished-`);
   try {
     await fill(unfinished);

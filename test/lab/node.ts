@@ -1,7 +1,7 @@
 import type { ChildProcess } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { until } from "../until.js";
+import { START_POLL_MS, until } from "../until.js";
 import { PORTS } from "./addresses.js";
 import type { Host } from "./host.js";
 import { startKeepalived } from "./keepalived.js";
@@ -92,15 +92,20 @@ export class LabNode {
 
   /** A cordoned or drained node counts as ready: it serves, and only keeps the virtual IP away. */
   async untilReady(withinMs = WITHIN_MS): Promise<void> {
-    await until(`${this.name} is ready`, withinMs, async () => {
-      if (!isAlive(this.process)) return true;
-      const response = await fetch(`http://${this.http}/readyz?verbose&exclude=not-cordoned`, {
-        signal: AbortSignal.timeout(5_000),
-      });
-      const text = await response.text();
-      if (!response.ok) throw new Error(text);
-      return true;
-    });
+    await until(
+      `${this.name} is ready`,
+      withinMs,
+      async () => {
+        if (!isAlive(this.process)) return true;
+        const response = await fetch(`http://${this.http}/readyz?verbose&exclude=not-cordoned`, {
+          signal: AbortSignal.timeout(5_000),
+        });
+        const text = await response.text();
+        if (!response.ok) throw new Error(text);
+        return true;
+      },
+      START_POLL_MS,
+    );
     if (!isAlive(this.process)) throw new Error(`${this.name} does not run:\n${this.log()}`);
   }
 

@@ -1,24 +1,26 @@
-import { cpSync, rmSync } from "node:fs";
-import { join } from "node:path";
+import { cpSync, readdirSync } from "node:fs";
+import { basename, join } from "node:path";
+import { cached } from "../lab/cache.js";
+import { shareBuilds } from "../runner/builds.js";
 import { LATEST_RELEASE, NoProgram, releaseProgram } from "../upgrade/release-program.js";
-import { newDirectory, root, succeed } from "./npm.js";
+import { root, succeed } from "./npm.js";
 
 /** What `make deb` needs, and its Debian package. */
 export const DEB_PROGRAMS = { "dpkg-shlibdeps": "dpkg-dev" };
 
-/** Builds the Debian package of this checkout into a directory; returns its path. */
-export async function buildDeb(directory: string): Promise<string> {
-  return (await succeed(root, process.execPath, "scripts/deb/main.mjs", directory)).trim();
+/** The Debian package of this checkout, built once for all tests of a run. Only the caller may read it. */
+export async function sharedDeb(): Promise<string> {
+  const build = (directory: string) => succeed(root, process.execPath, "scripts/deb/main.mjs", directory);
+  const directory = await cached("deb", build, shareBuilds());
+  return join(directory, ...readdirSync(directory));
 }
 
-let shared: Promise<string> | undefined;
-
-/** The same, once for all tests of this process. */
-export function sharedDeb(): Promise<string> {
-  if (shared !== undefined) return shared;
-  const directory = newDirectory();
-  process.once("exit", () => rmSync(directory, { recursive: true, force: true }));
-  return (shared = buildDeb(directory));
+/** Puts a copy of it into a directory; returns its path. */
+export async function buildDeb(directory: string): Promise<string> {
+  const deb = await sharedDeb();
+  const copy = join(directory, basename(deb));
+  cpSync(deb, copy);
+  return copy;
 }
 
 /**

@@ -118,6 +118,8 @@ describe("an installation in an empty project", function () {
   it("a fresh clone is packed with what it is built to, and built once", async () => {
     // As after `npm ci`, in a moment.
     symlinkSync(join(root, "node_modules"), join(clone, "node_modules"));
+    // The package has nothing of these, and they take much of a build.
+    await succeed(clone, "git", "rm", "--quiet", "test/*.ts", "bench/*.ts");
     const packed = await succeed(clone, "npm", "pack", "--silent", "--pack-destination", directory);
     tarball = join(directory, packed.trim());
     const main = join(clone, "dist/src/client/index.js");

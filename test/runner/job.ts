@@ -34,8 +34,9 @@ interface Report {
 }
 
 /** Bounds against hangs, far above what any job or test needs. */
-const limitMsOf = ({ tier }: Job) => (tier === "soak" ? 240 : 30) * 60_000;
-const TEST_LIMIT_MS = 120_000;
+const limitMsOf = ({ tier, stage }: Job) => (tier === "soak" ? 240 : stage === "virtual" ? 75 : 30) * 60_000;
+/** A test at idle priority may have to wait for a whole stage. */
+const testLimitMsOf = (job: Job) => (job.stage === "virtual" ? limitMsOf(job) : 120_000);
 
 /** Absolute names are for the runner's own tests. */
 const compiled = (file: string) => resolve(root, "dist", "test", `${file}.test.js`);
@@ -70,7 +71,7 @@ async function runMocha(job: Job, { lane, idle }: Conditions): Promise<Result> {
   const report = join(directory, "report.json");
   const args = [
     ...[join(root, "node_modules", "mocha", "bin", "mocha.js"), "--no-config", "--no-package"],
-    ...["--timeout", String(TEST_LIMIT_MS), "--reporter", join(root, "scripts", "test-reporter.mjs")],
+    ...["--timeout", String(testLimitMsOf(job)), "--reporter", join(root, "scripts", "test-reporter.mjs")],
     ...job.files.map(compiled),
   ];
   const nodeArgs = ["--enable-source-maps", ...args];

@@ -2,6 +2,7 @@
  * `make test` (argument "fast"), `make test-slow` ("slow") and `make test-soak` ("soak"). ONLY selects areas. The last line
  * is "N passed, N failed", and the exit code says the same.
  */
+import { shareBuilds } from "./builds.js";
 import { type Result, root, runJob, tally } from "./job.js";
 import {
   areasOf,
@@ -96,14 +97,15 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"])
   });
 
 const jobs = chosenJobs();
+shareBuilds();
 const queueOf = (stage: Stage) => jobs.filter((job) => job.stage === stage);
 const began = performance.now();
 console.log(`The ${tier} tier: ${jobs.length} ${jobs.length === 1 ? "job" : "jobs"}`);
-await stage("parallel", inTwoLanes(queueOf("parallel")));
 const virtual = queueOf("virtual");
-await stage("serial and virtual", () =>
-  Promise.all([work(queueOf("serial")).then(() => work(virtual)), work(virtual, { idle: true })]),
-);
+const idleLane = work(virtual, { idle: true });
+await stage("parallel", inTwoLanes(queueOf("parallel")));
+await stage("serial", () => work(queueOf("serial")));
+await stage("rest of virtual", () => Promise.all([idleLane, work(virtual)]));
 await stage("alone", () => work(queueOf("alone")));
 await stage("paired", inTwoLanes(queueOf("paired")));
 

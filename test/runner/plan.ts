@@ -8,8 +8,8 @@ export type Tier = "fast" | "slow" | "soak";
 
 /**
  * - `parallel`: two at a time, which fills two cores.
- * - `serial`: chaos runs and labs, one at a time. They often wait, so beside them run the `virtual` jobs, at idle priority.
- * - `virtual`: simulations in virtual time, whose results do not depend on the load.
+ * - `serial`: chaos runs and labs, one at a time.
+ * - `virtual`: simulations in virtual time, whose results do not depend on the load. They run at idle priority beside those two stages.
  * - `alone`: has the machine to itself.
  * - `paired`: labs with leases of several seconds, two at a time. They come last, when the guests' kernels have been downloaded.
  */
@@ -59,8 +59,12 @@ const ALONE = [
   ...["failover", "nfs/failover", "nfs/dead-host"].map((name) => `kernel/${name}.slow`),
   "integration/flight-recorder",
 ];
-/** These are in one process and in virtual time, like the simulations. */
-const VIRTUAL = ["torture/torture.slow", "filenode/effects/every-change-in-realms.slow"];
+/** These run in virtual time, like the simulations, or only compile. */
+const VIRTUAL = [
+  "compat/compat.slow",
+  "torture/torture.slow",
+  "filenode/effects/every-change-in-realms.slow",
+];
 const PRODUCT_SIMULATION = "simulation/cluster";
 const NAMED = [
   ...REFERENCES,

@@ -1,5 +1,5 @@
 /** Runs the process of a job, with a time limit, and leaves nothing of it behind. */
-import { spawn, type SpawnOptions } from "node:child_process";
+import { spawn, type SpawnOptions, spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { setPriority } from "node:os";
 
@@ -70,6 +70,8 @@ function signalGroup(pid: number, signal: NodeJS.Signals): void {
 
 /** Where Linux schedules sessions (autogroup), it is the niceness of the session that counts. */
 function lowerPriority(pid: number): void {
+  // Linux wakes other processes on a core that has only SCHED_IDLE work, as if it were free.
+  spawnSync("chrt", ["--idle", "--all-tasks", "--pid", "0", String(pid)]);
   try {
     setPriority(pid, IDLE_NICENESS);
     writeFileSync(`/proc/${pid}/autogroup`, String(IDLE_NICENESS));

@@ -3,9 +3,7 @@ import { cachedAppends } from "../../src/testing/cluster-world/caching-scene.js"
 import { ClusterWorld } from "../../src/testing/cluster-world/cluster-world.js";
 import { soloScenes } from "../../src/testing/cluster-world/scenes.js";
 
-describe("simulation of clients that cache writes", function () {
-  this.timeout(900_000);
-
+describe("simulation of clients that cache writes", () => {
   for (const seed of [1, 2])
     it(`seed ${seed}: each open is told the size and time of all that was appended before it`, async () => {
       const world = new ClusterWorld(seed, true);

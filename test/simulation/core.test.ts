@@ -30,10 +30,7 @@ const REGRESSIONS_WITH_EXTRA_FAULTS: readonly (readonly [seed: number, found: st
 
 const FURTHER_SEEDS = repeats(1, 200);
 
-describe("simulation of the consensus core", function () {
-  // Only against one that never ends: what runs beside it may take all but its leavings of the processor.
-  this.timeout(900_000);
-
+describe("simulation of the consensus core", () => {
   const passes = (seed: number, found: string, withExtraFaults: boolean): void => {
     it(`seed ${seed}: ${found}`, () => {
       const report = runCore(seed, null, withExtraFaults);

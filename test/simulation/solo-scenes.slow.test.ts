@@ -11,9 +11,7 @@ for (const [scene, checker, bugs, situations] of [
   ["lateMember", "late member", LATE_MEMBER_BUGS, ["served by a member that applies late"]],
   ["massReclaim", "reclaim", RECLAIM_BUGS, [RECLAIMED, `${RECLAIMED}, twice`]],
 ] as const)
-  describe(`simulation of the scene ${scene}`, function () {
-    this.timeout(900_000);
-
+  describe(`simulation of the scene ${scene}`, () => {
     it("finds no fault", () => sound.playUntil(scene, situations));
 
     for (const [name, { breaks }] of Object.entries(bugs))

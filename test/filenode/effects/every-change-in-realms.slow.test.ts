@@ -2,8 +2,6 @@ import { repeats } from "../../soak.js";
 import { dieAfterEveryChange } from "./every-change.js";
 import { inQuotas } from "./in-realms.js";
 
-describe("an effect in a directory with a quota whose owner dies after any change, and whose heir does", function () {
-  // Only against one that never ends: it runs at idle priority.
-  this.timeout(900_000);
+describe("an effect in a directory with a quota whose owner dies after any change, and whose heir does", () => {
   dieAfterEveryChange(inQuotas, repeats(1, 8));
 });
