@@ -16,6 +16,8 @@ import { Workload } from "./workload.js";
 import { Writer } from "./writer.js";
 
 const KILLS = repeats(1, 10);
+/** Nodes that a rolling restart takes. */
+const RESTARTS = repeats(1, 3);
 const KILL_STALL_MS = 5_000;
 const STALL_MS = 15_000;
 
@@ -111,10 +113,10 @@ describe("programs on Linux 6.1 mounts of the virtual IP keep their bytes and lo
       }
     }, KILL_STALL_MS));
 
-  it("through a rolling restart", async () => {
+  it(`through graceful restarts (${RESTARTS})`, async () => {
     const restartAll = async () => {
       // The host with the virtual IP goes first, for as long as it is one that has not had its turn.
-      for (const left = new Set(lab().nodes); left.size > 0; ) {
+      for (const left = new Set(lab().nodes); left.size > lab().nodes.length - RESTARTS; ) {
         const serving = await owner();
         const node = left.has(serving) ? serving : ([...left][0] as LabNode);
         left.delete(node);

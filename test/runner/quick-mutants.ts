@@ -1,29 +1,8 @@
-/** Planted bugs that the simulator finds within seconds on a quiet machine. `make mutants` looks for all. */
-const QUICK = [
-  ...[
-    "replyNotStored",
-    "requestMismatchIgnored",
-    "replayExecutesAgain",
-    "replayAfterUse",
-    "tombstoneForgotten",
-  ],
-  ...["lockBucketNotStored", "lockOverlapOffByOne", "disconnectedUnprotected", "stealConnected"],
-  ...["commitPriorTerm", "quorumOffByOne", "jointCommitOneHalf", "learnersVoteInQuorum", "nextBelowMatch"],
-  ...["truncateAtPrev", "ackBeforeDurable", "voteBeforeDurable", "voteRequestBeforeDurable", "voteTwice"],
-  ...["selfCountBeforeDurable", "applyBeforeDurable", "voteForgottenAtRestart", "voteWithoutLogCheck"],
-  ...["preVoteIgnoresLease", "preCandidateKeepsLeader", "staleTermAccepted", "readWithoutOwnTerm"],
-  ...["readPositionReused", "transferFlagKept", "transferNoDeadline", "confChangeOverlap", "jointSkipped"],
-  ...["autoLeaveLost", "heartbeatCommitUnclamped", "staleSnapshotInstalled", "snapshotNotWaited"],
-  ...[
-    "logTailUnpinned",
-    "windowLeak",
-    "fullWindowSilence",
-    "rendezvousByMember",
-    "outcomeLost",
-    "appendAgain",
-    "levelRaisedEarly",
-  ],
+/**
+ * Planted bugs of the consensus core, whose seeds are short. In CI the whole product has those of simulation/fences, solo-scenes and
+ * regressions. The soak tier looks for all.
+ */
+export const MUTANTS_IN_CI = [
+  ...["learnersVoteInQuorum", "voteBeforeDurable", "applyBeforeDurable", "preCandidateKeepsLeader"],
+  ...["transferFlagKept", "autoLeaveLost", "logTailUnpinned"],
 ];
-
-/** Every fourth, since neighbours cost alike. The soak tier looks for all planted bugs. */
-export const MUTANTS_IN_CI = QUICK.filter((_, i) => i % 4 === 0);

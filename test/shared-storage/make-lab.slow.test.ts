@@ -6,6 +6,7 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { missing } from "../lab/lab.js";
 import { collect, end, isAlive, type Result, WITHIN_MS } from "../lab/processes.js";
+import { itInSoak } from "../soak.js";
 import { until } from "../until.js";
 
 const MAIN = fileURLToPath(new URL("../lab/main.js", import.meta.url));
@@ -100,16 +101,19 @@ describe("make lab", function () {
     assert.deepEqual(traces.filter(existsSync), []);
   });
 
-  it("leaves nothing after SIGKILL, with a dead host and a write that hangs in the storage", async () => {
-    const lab = open("ceph");
-    await lab.untilUp();
-    for (const line of ["$lab die n2", "$lab hang"]) assert.equal((await lab.type(line)).code, 0, line);
-    const directory = dirname(lab.script);
-    const hung = lab.type(`$lab on n1 sh -c 'touch ${directory}/began; exec mkdir ${directory}/mnt/hangs'`);
-    await until("the write has begun", WITHIN_MS, () => existsSync(join(directory, "began")));
-    const traces = lab.traces();
-    await end(lab.first, "SIGKILL");
-    assert.notEqual((await hung).code, 0);
-    await until("the lab is gone", WITHIN_MS, () => !traces.some((trace) => existsSync(trace)));
-  });
+  itInSoak(
+    "leaves nothing after SIGKILL, with a dead host and a write that hangs in the storage",
+    async () => {
+      const lab = open("ceph");
+      await lab.untilUp();
+      for (const line of ["$lab die n2", "$lab hang"]) assert.equal((await lab.type(line)).code, 0, line);
+      const directory = dirname(lab.script);
+      const hung = lab.type(`$lab on n1 sh -c 'touch ${directory}/began; exec mkdir ${directory}/mnt/hangs'`);
+      await until("the write has begun", WITHIN_MS, () => existsSync(join(directory, "began")));
+      const traces = lab.traces();
+      await end(lab.first, "SIGKILL");
+      assert.notEqual((await hung).code, 0);
+      await until("the lab is gone", WITHIN_MS, () => !traces.some((trace) => existsSync(trace)));
+    },
+  );
 });

@@ -1,25 +1,25 @@
 import assert from "node:assert/strict";
-import { seedOr, SOAK } from "../soak.js";
+import { repeats, seedOr, SOAK } from "../soak.js";
 import { Campaign, printFailure } from "./campaign.js";
 import { clusterWorld, posixWorld, sceneWorld } from "./worlds.js";
 
 const FIXED_SEEDS = 6;
+/** Seed 2 is a short one. */
+const TWICE = SOAK ? [2, 3, 6] : [2];
 const FURTHER_SEEDS = 30;
-const SCENE_SEEDS = 8;
+const SCENE_SEEDS = repeats(2, 8);
 /** A change of the product moves what a seed does: more are run while something is not reached. */
 const SCENE_SEEDS_MAX = 20;
 
-describe("simulation of the whole product", function () {
-  // Only against one that never ends: what runs beside it may take all but its leavings of the processor.
-  this.timeout(SOAK ? 3_600_000 : 900_000);
+describe("simulation of the whole product", () => {
   const all = new Campaign(clusterWorld);
 
   it("a fixed set of seeds passes, the same way twice", async () => {
     const before = all.failures.length;
-    for (let seed = 1; seed <= FIXED_SEEDS; seed++) await all.run(seed, seed % 3 === 0);
+    for (let seed = 1; seed <= FIXED_SEEDS; seed++) await all.run(seed, TWICE.includes(seed));
     for (const report of all.failures.slice(before)) printFailure(report);
     assert.equal(all.failures.length, before);
-    assert.equal(all.repeated, 2);
+    assert.equal(all.repeated, TWICE.length);
     assert.ok(all.acknowledgedWrites > 100);
   });
 

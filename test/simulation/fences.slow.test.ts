@@ -1,19 +1,18 @@
 import assert from "node:assert/strict";
 import { bugNamed } from "../mutants/all.js";
 import { FENCE_BUGS } from "../mutants/bugs/fences.js";
+import { repeats } from "../soak.js";
 import { Campaign, printFailure } from "./campaign.js";
 import { tryMutant } from "./mutants.js";
 import { fenceWorld } from "./worlds.js";
 
-const SEEDS = 8;
+const SEEDS = repeats(2, 8);
 /** A change of the product moves what a seed does: more are run while something is not reached. */
 const SEEDS_MAX = 30;
 /** Of the processor. */
 const SECONDS_A_BUG = 120;
 
-describe("simulation with a fence", function () {
-  this.timeout(1_800_000);
-
+describe("simulation with a fence", () => {
   it("fences no healthy host and every dead one, the same way twice", async () => {
     const campaign = new Campaign(fenceWorld);
     const missing = () => fenceWorld.situations.filter((name) => !campaign.tally.situations.has(name));

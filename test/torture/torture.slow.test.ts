@@ -6,11 +6,9 @@ import { runCases } from "./run-cases.js";
 
 const SEED = Number(process.env["SEED"] ?? 1);
 
-describe("the whole stack, case by case", function () {
-  // Only against one that never ends: it runs at idle priority.
-  this.timeout(900_000);
+describe("the whole stack, case by case", () => {
   for (const situation of SITUATIONS) {
-    for (const failovers of SOAK ? [1, 2, 3] : [1, 3]) {
+    for (const failovers of SOAK ? [1, 2, 3] : [3]) {
       describe(`${situation}, failover ${failovers} in a row`, () => {
         let results: Map<string, unknown>;
         before(async () => {

@@ -10,6 +10,8 @@ import { script } from "../client.js";
 import { assertPosixCases, mountedGuest, NFS_PACKAGES, NfsClients } from "./client.js";
 
 const KILLS = repeats(1, 10);
+/** Nodes that a rolling restart takes. */
+const RESTARTS = repeats(1, 3);
 const KILL_PAUSE_MS = 2_000;
 const TIMED_MAX = 10;
 
@@ -101,7 +103,7 @@ describe("programs on NFS mounts of Linux 6.1 notice no failover", function () {
     await clients.assertNothingLost();
   });
 
-  it(`through kills (${KILLS}), a drain and a rolling restart`, () =>
+  it(`through kills (${KILLS}), a drain and graceful restarts (${RESTARTS})`, () =>
     clients.workThrough(async (outage) => {
       for (let kill = 0; kill < KILLS; kill++) {
         const node = await clients.serving();
@@ -117,7 +119,7 @@ describe("programs on NFS mounts of Linux 6.1 notice no failover", function () {
       };
       await outage(drain, () => must("uncordon", drained.name));
       // The host with the virtual IP goes first, for as long as it is one that has not had its turn.
-      for (const left = new Set(lab().nodes); left.size > 0; ) {
+      for (const left = new Set(lab().nodes); left.size > lab().nodes.length - RESTARTS; ) {
         const serving = await clients.serving();
         const node = left.has(serving) ? serving : ([...left][0] as LabNode);
         left.delete(node);
