@@ -9,6 +9,10 @@ export interface CoordinatorConfig {
   readonly leaseMs: number;
   /** What file nodes take off that time for themselves: so long before a takeover an owner has stopped by its own clock. */
   readonly leaseMarginMs: number;
+  /** The longest that a stream of heartbeats stays silent after a partition has ended. */
+  readonly reconnectMs: number;
+  /** For how long after a host's death the mounts of the other hosts may recover one after the other. */
+  readonly storageRecoveryMs: number;
   /** Deadline of a call that names none. */
   readonly callTimeoutMs: number;
   /** Calls of one stream that may be in progress; beyond it the stream is not read. */
@@ -25,6 +29,8 @@ export interface CoordinatorConfig {
 export const coordinatorDefaults: Omit<CoordinatorConfig, "raftId" | "name" | "clusterId"> = {
   leaseMs: limits.leaseMsDefault,
   leaseMarginMs: limits.leaseMarginMsDefault,
+  reconnectMs: 0,
+  storageRecoveryMs: 0,
   callTimeoutMs: 10_000,
   streamInFlightMax: 4_096,
   eventsKeptMax: 10_000,

@@ -25,7 +25,7 @@ const LEASE_TICK_MS = 25;
 const REVOKED_REPEAT_MS = 100;
 
 /** What a coordinator is made of. */
-export interface CoordinatorDeps extends Pick<FencingHost, "fence" | "unfence" | "stopOwn"> {
+export interface CoordinatorDeps extends Pick<FencingHost, "fence" | "fenceBegan" | "unfence" | "stopOwn"> {
   readonly runtime: Runtime;
   readonly replica: Replica;
   readonly config: CoordinatorConfig;
@@ -99,7 +99,7 @@ export class Coordinator {
       tick: () => this.tick(),
       stalled: (lateMs) => {
         if (lateMs > LEASE_TICK_MS * 2) runtime.meter.count("coordinator_stalls");
-        if (lateMs > config.leaseMs / 2) this.promises.rejoined();
+        if (lateMs > config.leaseMs / 2) this.promises.rejoined(lateMs);
       },
     });
     this.ticker.start();
@@ -220,7 +220,9 @@ export class Coordinator {
 
   heartbeat(request: v1.IHeartbeatRequest): v1.IHeartbeatResponse {
     const response = this.promises.heartbeat(request, this.voterCount());
-    if (request.stalledShares?.length && this.stalledToo(request.stalledShares)) response.stalledToo = true;
+    if (!request.stalledShares?.length) return response;
+    if (this.stalledToo(request.stalledShares) || this.promises.mayStorageBeRecovering(request.node ?? ""))
+      response.stalledToo = true;
     return response;
   }
 

@@ -22,6 +22,8 @@ export interface FencingHost {
   readonly config: CoordinatorConfig;
   readonly promises: LeasePromises;
   readonly fence?: Fence | undefined;
+  /** Called at each other member, once for each incarnation, when the log says that its fence begins. */
+  readonly fenceBegan?: ((node: string) => void) | undefined;
   readonly unfence?: Unfence | undefined;
   /** Absent: this member answers no request to stop. */
   readonly stopOwn?: StopOwn | undefined;
@@ -73,6 +75,8 @@ const { STOP_ASKED, STOP_DRAINING, STOP_DONE } = v1.Stop;
 export class Fencing {
   private readonly inquiries = new Map<string, Inquiry>();
   private readonly failures = new Map<string, { readonly incarnation: number; readonly why: string }>();
+  /** By node: the latest incarnation for which `fenceBegan` was called. */
+  private readonly announced = new Map<string, number>();
 
   constructor(private readonly host: FencingHost) {}
 
@@ -122,8 +126,22 @@ export class Fencing {
     }
   }
 
-  /** At a ready leader: a host that is down is let in again once its node confirms that it has stopped. */
   tick(): void {
+    this.announce();
+    this.readmit();
+  }
+
+  private announce(): void {
+    const { replica, config, fenceBegan } = this.host;
+    for (const { name, incarnation, fencing } of replica.state.nodes()) {
+      if (!fencing || name === config.name || this.announced.get(name) === incarnation) continue;
+      this.announced.set(name, incarnation);
+      fenceBegan?.(name);
+    }
+  }
+
+  /** At a ready leader: a host that is down is let in again once its node confirms that it has stopped. */
+  private readmit(): void {
     const { replica, unfence, runtime } = this.host;
     if (unfence === undefined || !replica.leader().ready) return;
     for (const { name, status, incarnation } of replica.state.nodes()) {
@@ -190,6 +208,7 @@ export class Fencing {
 
   private worksElsewhere({ node, sinceMs }: Revoked): boolean {
     const { replica, config, promises } = this.host;
+    if (promises.mayStorageBeRecovering(node)) return false;
     const needed = replica.state.node(node)?.shares ?? [];
     return [...replica.state.nodes()].some(
       ({ name, shares }) =>

@@ -56,6 +56,10 @@ export class LeasePromises {
   private contactMs: number | null = null;
   /** No promise lapses before this moment. */
   private graceEndMs = -Infinity;
+  /** The same, `untilMs`, for nodes that were not heard after `sinceMs`. */
+  private reconnect = { sinceMs: -Infinity, untilMs: -Infinity };
+  /** By node: its latest granted heartbeat. It outlasts the promise. */
+  private readonly heardMs = new Map<string, number>();
 
   constructor(
     private readonly config: CoordinatorConfig,
@@ -81,13 +85,37 @@ export class LeasePromises {
   /** Another member was heard. After a whole lease without any, the silence may have been this coordinator's partition. */
   contact(): void {
     const now = this.clock.monotonicMs();
-    if (now - (this.contactMs ?? now) > this.config.leaseMs) this.rejoined();
+    const absentMs = now - (this.contactMs ?? now);
+    if (absentMs > this.config.leaseMs) this.rejoined(absentMs);
     this.contactMs = now;
   }
 
   /** Heartbeats may have been lost on this side: nothing lapses for now. A longer promise is always safe. */
-  rejoined(): void {
-    this.graceEndMs = this.clock.monotonicMs() + REJOIN_LEASES * this.config.leaseMs;
+  rejoined(absentMs: number): void {
+    const { leaseMs, reconnectMs } = this.config;
+    const now = this.clock.monotonicMs();
+    this.graceEndMs = now + REJOIN_LEASES * leaseMs;
+    // TCP's backoff grows with the outage. Heartbeats that arrive at once may have waited in a socket, and prove nothing.
+    const untilMs = Math.max(this.reconnect.untilMs, now + Math.min(2 * absentMs, reconnectMs));
+    this.reconnect = { sinceMs: now + leaseMs, untilMs };
+  }
+
+  /**
+   * Whether a node other than this one has fallen silent lately. Its host may have run part of the storage, so a mount that stalls
+   * alone need not be at fault.
+   */
+  mayStorageBeRecovering(node: string): boolean {
+    const { leaseMs, storageRecoveryMs } = this.config;
+    const now = this.clock.monotonicMs();
+    return [...this.heardMs].some(
+      ([name, heardMs]) => name !== node && now - heardMs > leaseMs / 2 && now - heardMs < storageRecoveryMs,
+    );
+  }
+
+  /** The last moment of a promise, if no further heartbeat comes. */
+  private endMs({ aliveMs }: Promised): number {
+    const { sinceMs, untilMs } = this.reconnect;
+    return Math.max(aliveMs + this.config.leaseMs, this.graceEndMs, aliveMs < sinceMs ? untilMs : -Infinity);
   }
 
   private rejection(request: v1.IHeartbeatRequest): v1.IErrorDetail | null {
@@ -124,6 +152,7 @@ export class LeasePromises {
     if (request.stalledShares?.length) known.healthyMs = null;
     else if (known.healthyMs === null || now - known.aliveMs > this.config.leaseMs) known.healthyMs = now;
     known.aliveMs = now;
+    this.heardMs.set(name, now);
     known.lifeMs = known.aliveMs;
     known.endDigest = hex(request.endDigest);
     return null;
@@ -184,7 +213,7 @@ export class LeasePromises {
       up.add(name);
       const known = this.know(name, Number(record.incarnation));
       const silentMs = now - known.aliveMs;
-      const hasLapsed = silentMs > this.config.leaseMs && now > this.graceEndMs;
+      const hasLapsed = now > this.endMs(known);
       const fresh = lapse && known.revokedMs === null && hasLapsed;
       if (fresh) known.revokedMs = now;
       if (known.revokedMs !== null)
@@ -204,11 +233,11 @@ export class LeasePromises {
 
   /** Until the first promise lapses, if no further heartbeat comes. */
   nextLapseMs(): number {
-    let aliveMs = Infinity;
+    let endMs = Infinity;
     for (const known of this.promised.values())
-      if (known.revokedMs === null) aliveMs = Math.min(aliveMs, known.aliveMs);
+      if (known.revokedMs === null) endMs = Math.min(endMs, this.endMs(known));
     // It has lapsed once more than the lease has passed.
-    return Math.max(aliveMs + this.config.leaseMs, this.graceEndMs) + 1 - this.clock.monotonicMs();
+    return endMs + 1 - this.clock.monotonicMs();
   }
 
   /**

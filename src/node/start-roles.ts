@@ -30,6 +30,7 @@ import { NodeExitError } from "../runtime/exit-codes.js";
 import { davLabels } from "./dav.js";
 import { type NodeFence, nodeFence } from "./node-fence.js";
 import type { WatchdogClient } from "./watchdog.js";
+import { CONNECT_MS, SILENCE } from "../rpc/dial.js";
 import type { GrpcServer } from "../rpc/server/server.js";
 import { monitorFactory, startShares } from "./shares/open-shares.js";
 import { protocolsOf } from "./protocols.js";
@@ -98,6 +99,8 @@ const LEAVE_WITHIN_MS = 1_000;
 /** How long it stays a member for clients that have gone and ask for nothing, and how often it looks. */
 const STAY_MS = 500;
 const STAY_LOOK_MS = 20;
+/** A CephFS mount leaves a dead monitor within 40 s, and a GlusterFS mount drops a dead brick after 42 s. */
+const STORAGE_RECOVERY_MS = 45_000;
 
 /** Starts coordinator and file node and puts their services on the server. */
 export async function startRoles(parts: RoleParts, grpc: GrpcServer): Promise<Roles> {
@@ -120,6 +123,8 @@ export async function startRoles(parts: RoleParts, grpc: GrpcServer): Promise<Ro
       clusterId: config.cluster.id,
       leaseMs: config.options.leaseMs,
       leaseMarginMs: config.options.leaseMarginMs,
+      reconnectMs: SILENCE.keepaliveMs + SILENCE.timeoutMs + CONNECT_MS,
+      storageRecoveryMs: (config.fence.ceph ?? config.fence.gluster) ? STORAGE_RECOVERY_MS : 0,
       callTimeoutMs: config.options.proposalTimeoutMs,
     },
     ...fence?.forCoordinator,

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { HUNG_MOUNT_MS } from "../../src/coordinator/fencing.js";
+import { coordinatorDefaults } from "../../src/coordinator/index.js";
 import { clusterVersionOf } from "../../src/state/index.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
@@ -8,11 +9,14 @@ import { House, LEASE_MS } from "./house.js";
 const NAMES = ["n1", "n2", "n3"];
 
 /** Three nodes with a fence that takes notes. A node confirms its stop once it is in `stopped`. */
-async function setup() {
+async function setup(storageRecoveryMs = 0) {
+  const announced: string[] = [];
   const [fenced, unfenced]: [string[], string[]] = [[], []];
   const stopped = new Set<string>();
   const fence = { outcome: (): Promise<string> => Promise.resolve("off") };
   const house = await House.of(1, (id) => ({
+    config: { ...coordinatorDefaults, raftId: id, name: `n${id}`, clusterId: "test", storageRecoveryMs },
+    fenceBegan: (node) => void announced.push(`${node} at n${id}`),
     fence(node) {
       fenced.push(`n${id} fences ${node}`);
       return fence.outcome();
@@ -31,7 +35,7 @@ async function setup() {
     house.silence(name);
     house.kill(Number(name.slice(1)));
   };
-  return { house, world, leader, other, fenced, unfenced, stopped, fence, isDown, down, die };
+  return { announced, house, world, leader, other, fenced, unfenced, stopped, fence, isDown, down, die };
 }
 
 describe("a fence", () => {
@@ -74,6 +78,33 @@ describe("a fence", () => {
     await down(leader);
     assert.deepEqual(fenced, [`n${(await house.cluster.ready()).raftId} fences ${leader}`]);
     assert.notEqual(fenced[0], `${leader} fences ${leader}`);
+  });
+
+  it("leaves a survivor whose mount stalls alone its lease and its mount, until the storage has had time to recover", async () => {
+    const { house, world, leader, other, fenced, down, die } = await setup(45_000);
+    const node = NAMES.find((name) => name !== leader && name !== other) ?? "";
+    const isExcused = () =>
+      house.any.heartbeat({ node, incarnation: 1, stalledShares: ["a"] }).stalledToo === true;
+    assert.equal(isExcused(), false);
+    die(other);
+    await down(other);
+    assert.equal(isExcused(), true);
+    house.silence(node);
+    await world.pass(40_000);
+    assert.deepEqual(fenced, [`${leader} fences ${other}`]);
+    await down(node);
+    assert.equal(isExcused(), false);
+  });
+
+  it("is announced once at each survivor, however often it is tried", async () => {
+    const { world, other, announced, fence, die } = await setup();
+    fence.outcome = () => Promise.reject(new Error("no quorum"));
+    die(other);
+    await world.pass(5_000);
+    assert.deepEqual(
+      announced.sort(),
+      NAMES.filter((name) => name !== other).map((name) => `${other} at ${name}`),
+    );
   });
 
   it("is not run when no other file node could take over", async () => {

@@ -126,6 +126,20 @@ describe("lease promises", () => {
     assert.deepEqual(promises.revoked(), []);
   });
 
+  it("wait after a long pause for a stream that has yet to reconnect, but not for a node that was heard since", async () => {
+    const world = new World();
+    const { view } = nodes(up("a"), up("b"));
+    const promises = new LeasePromises({ ...config, reconnectMs: 9_000 }, world.clock, () => view);
+    const revoked = () => promises.revoked().map(({ node }) => node);
+    promises.rejoined(6_000);
+    promises.heartbeat(beat("a"), 3);
+    for (let beats = 0; beats < 4; beats++, await world.pass(500)) promises.heartbeat(beat("b"), 3);
+    await world.pass(1_000);
+    assert.deepEqual(revoked(), ["b"]);
+    await world.pass(6_001);
+    assert.deepEqual(revoked(), ["a", "b"]);
+  });
+
   it("of a restarted coordinator revoke nothing for one lease", async () => {
     const world = new World();
     const { view } = nodes(up("a"));
