@@ -109,7 +109,8 @@ export class OwnMounts {
     const eviction = isOut ? lastEviction(replica.state, node) : undefined;
     if (Number(eviction?.revision ?? 0) <= this.workedRevision) return problems;
     const points = new Set([...this.current.values()].map(({ point }) => quoted(point)));
-    const commands = [...points].map((point) => `umount -l ${point}; mount ${point}`).join("; ");
+    // With -f, calls that hang in the old mount end. The node waits for them before it serves again.
+    const commands = [...points].map((point) => `umount -fl ${point}; mount ${point}`).join("; ");
     const cure = containerCure(node, process.env) ?? `on ${node}: ${commands || "mount -a"}`;
     return [`its mount was evicted (failover ${eviction?.id}); ${cure}`, ...problems];
   }
