@@ -1,7 +1,7 @@
 import { readFile } from "node:fs/promises";
 import { z } from "zod";
-import { parseAddress } from "../wire/address.js";
 import type { Run } from "./program.js";
+import type { Endpoint } from "./silence.js";
 import { notUnderstood, type Tool, tool } from "./storage-fence.js";
 
 export interface CephSettings {
@@ -24,11 +24,24 @@ export const CEPH_MARK_DOWN_CAPS = [
 ] as const;
 export const CEPH_MARK_DOWN_CAPS_QUOTED = `mon '${CEPH_MARK_DOWN_CAPS[1]}' mds '${CEPH_CAPS[3]}'`;
 
+/** A monitor, an OSD or an MDS. */
+export interface Daemon extends Endpoint {
+  /** With its type, as in `osd.3`. */
+  readonly name: string;
+}
+
+/** One run of an MDS: it has another `gid` after a restart. */
+export interface Mds extends Daemon {
+  readonly gid: number;
+  readonly state: string;
+}
+
 /** A rank that an MDS holds. */
 export interface Rank {
   /** As `tell` takes it. */
   readonly name: string;
   readonly fileSystem: number;
+  readonly mds: Mds;
 }
 
 /** A client as an MDS knows it. */
@@ -41,39 +54,62 @@ export interface Session {
   readonly pid: string;
 }
 
+const MDS = z
+  .object({ gid: z.number(), name: z.string(), state: z.string(), addr: z.string() })
+  .transform(({ gid, name, state, addr }): Mds => ({ gid, name: `mds.${name}`, state, ...endpointOf(addr) }));
 const FS_DUMP = z.object({
-  standbys: z.array(z.object({ addr: z.string() })),
+  standbys: z.array(MDS),
   filesystems: z.array(
     z.object({
       id: z.number(),
       mdsmap: z.object({
         fs_name: z.string(),
         up: z.record(z.string(), z.number()),
-        info: z.record(z.string(), z.object({ addr: z.string() })),
+        info: z.record(z.string(), MDS),
       }),
     }),
   ),
 });
-const MON_DUMP = z.object({ mons: z.array(z.object({ addr: z.string() })) });
-const OSD_DUMP = z.object({ osds: z.array(z.object({ public_addr: z.string() })) });
+const MON_DUMP = z.object({
+  mons: z.array(
+    z.object({
+      name: z.string(),
+      public_addrs: z.object({ addrvec: z.array(z.object({ addr: z.string() })) }),
+    }),
+  ),
+});
+const OSD_DUMP = z.object({
+  osds: z.array(z.object({ osd: z.number(), up: z.number(), public_addr: z.string() })),
+});
 const METADATA = z.object({ entity_id: z.string().default(""), pid: z.string().default("") });
 const SESSIONS = z.array(
   z.object({ state: z.string(), inst: z.string(), client_metadata: METADATA.optional() }),
 );
 /** The MDS takes no request from a session in these states. */
 const ENDED = ["closing", "killing", "closed"];
+/** No monitor admits a client during an election, and by default `ceph` tries again only after 3 s or more. */
+const RETRY_SOON = ["--mon-client-hunt-interval=0.5", "--ms-max-backoff=0.2"];
 
 /** The commands of `ceph` that the fence uses. */
 export class CephCli {
   private readonly ceph: Tool;
-  private readonly cephConf: Tool;
+  /** The fence may have a configuration file of its own, while the mounts read the default one. */
+  private readonly cephConfs: Tool[];
 
-  constructor({ user, conf, keyring }: CephSettings, run: Run, timeoutMs: number) {
-    const common = ["--admin-socket=", "--log-file=", ...(conf === undefined ? [] : [`--conf=${conf}`])];
+  constructor({ user, conf, keyring, markDown }: CephSettings, run: Run, timeoutMs: number) {
+    const quiet = ["--admin-socket=", "--log-file="];
+    const common = [...quiet, ...(conf === undefined ? [] : [`--conf=${conf}`])];
     const key = [`--id=${user}`, ...(keyring === undefined ? [] : [`--keyring=${keyring}`])];
     const advice = `the node's user needs the program ceph and the key of client.${user}, with the caps of docs/operating/fencing.md`;
-    this.ceph = tool(run, ["ceph", ...key, "--format=json", ...common], timeoutMs, advice);
-    this.cephConf = tool(run, ["ceph-conf", ...common], timeoutMs, advice);
+    this.ceph = tool(
+      run,
+      ["ceph", ...key, "--format=json", ...common, ...(markDown ? RETRY_SOON : [])],
+      timeoutMs,
+      advice,
+    );
+    this.cephConfs = (conf === undefined ? [quiet] : [quiet, common]).map((flags) =>
+      tool(run, ["ceph-conf", ...flags], timeoutMs, advice),
+    );
   }
 
   async fsid(): Promise<string> {
@@ -82,36 +118,80 @@ export class CephCli {
 
   /** Of all file systems. A failed rank is not among them. */
   async ranks(): Promise<Rank[]> {
-    return (await this.json(FS_DUMP, "fs", "dump")).filesystems.flatMap(({ id, mdsmap }) =>
-      Object.keys(mdsmap.up).map((key) => ({
-        name: `mds.${mdsmap.fs_name}:${key.replace("mds_", "")}`,
-        fileSystem: id,
-      })),
-    );
+    return (await this.mdsMap()).ranks;
   }
 
-  /** The IP addresses of the monitors, MDS daemons and OSDs. */
-  async servers(): Promise<string[]> {
-    const { mons } = await this.json(MON_DUMP, "mon", "dump");
-    const { osds } = await this.json(OSD_DUMP, "osd", "dump");
+  async mdsMap(): Promise<{ daemons: Mds[]; ranks: Rank[] }> {
     const { filesystems, standbys } = await this.json(FS_DUMP, "fs", "dump");
-    const daemons = [
-      ...mons,
-      ...standbys,
-      ...filesystems.flatMap(({ mdsmap }) => Object.values(mdsmap.info)),
-    ];
-    return [...daemons.map(({ addr }) => addr), ...osds.map((osd) => osd.public_addr)].flatMap(
-      (address) => parseAddress(untyped(address).replace(/\/\d+$/, ""))?.host ?? [],
+    const ranks = filesystems.flatMap(({ id, mdsmap }) =>
+      Object.entries(mdsmap.up).map(([key, gid]) => {
+        const mds = mdsmap.info[`gid_${gid}`];
+        if (mds === undefined) throw notUnderstood("ceph", JSON.stringify(mdsmap));
+        return { name: `mds.${mdsmap.fs_name}:${key.replace("mds_", "")}`, fileSystem: id, mds };
+      }),
     );
+    return {
+      ranks,
+      daemons: [...standbys, ...filesystems.flatMap(({ mdsmap }) => Object.values(mdsmap.info))],
+    };
+  }
+
+  async monitors(): Promise<Daemon[]> {
+    const { mons } = await this.json(MON_DUMP, "mon", "dump");
+    return mons.map((mon) => ({
+      name: `mon.${mon.name}`,
+      ...endpointOf(mon.public_addrs.addrvec[0]?.addr ?? ""),
+    }));
+  }
+
+  async osdsUp(): Promise<Daemon[]> {
+    const { osds } = await this.json(OSD_DUMP, "osd", "dump");
+    return osds
+      .filter(({ up }) => up)
+      .map((each) => ({ name: `osd.${each.osd}`, ...endpointOf(each.public_addr) }));
+  }
+
+  async callElection(monitor: Daemon): Promise<void> {
+    await this.ceph("tell", monitor.name, "quorum", "enter");
+  }
+
+  /** Without the flag, the new primaries would wait for the read leases of these OSDs to expire. */
+  async markDown(osds: readonly Daemon[]): Promise<void> {
+    await this.ceph("osd", "down", ...osds.map(({ name }) => name), "--definitely-dead");
+  }
+
+  async fail({ gid }: Mds): Promise<void> {
+    const command = ["mds", "fail", String(gid)];
+    await this.ceph(...command).catch((error: Error) => {
+      // Newer versions want a confirmation while the MDS has a health warning. Older ones reject the flag.
+      if (!error.message.includes("MDS_TRIM")) throw error;
+      return this.ceph(...command, "--yes-i-really-mean-it");
+    });
+  }
+
+  /** Tries the commands on a daemon that does not exist. A monitor checks the caps before the arguments. */
+  async mayMarkDown(): Promise<boolean> {
+    const may = (...words: string[]) =>
+      this.ceph(...words, "no-such-daemon").then(
+        () => true,
+        (error: Error) => !/EACCES|EPERM/.test(error.message),
+      );
+    return (await may("osd", "down")) && may("mds", "fail");
   }
 
   /** Null if the client has none at this rank. */
   async sessionAt(rank: Rank, id: string): Promise<Session | null> {
-    const sessions = await this.json(SESSIONS, "tell", rank.name, "client", "ls", `id=${id}`);
-    const session = sessions.find(({ state }) => !ENDED.includes(state));
-    if (session === undefined) return null;
-    const { entity_id: user = "", pid = "" } = session.client_metadata ?? {};
-    return { address: untyped(session.inst.split(" ").at(-1) ?? ""), user, pid };
+    return (await this.sessionsAt(rank, `id=${id}`))[0] ?? null;
+  }
+
+  async sessionsAt(rank: Rank, ...filters: string[]): Promise<Session[]> {
+    const sessions = await this.json(SESSIONS, "tell", rank.name, "client", "ls", ...filters);
+    return sessions
+      .filter(({ state }) => !ENDED.includes(state))
+      .map((session) => {
+        const { entity_id: user = "", pid = "" } = session.client_metadata ?? {};
+        return { address: untyped(session.inst.split(" ").at(-1) ?? ""), user, pid };
+      });
   }
 
   /** Whether a ceph-fuse of this host has `client_reconnect_stale`: on its command line, in ceph.conf or from the monitors. */
@@ -121,7 +201,7 @@ export class CephCli {
     const [command = "", ...values] = await Promise.all(
       [
         readFile(`/proc/${pid}/cmdline`, "utf8"),
-        this.cephConf(`--name=${name}`, "--show-config-value", option),
+        ...this.cephConfs.map((cephConf) => cephConf(`--name=${name}`, "--show-config-value", option)),
         this.ceph("config", "get", name, option),
       ].map((source) => source.catch(() => "")),
     );
@@ -174,6 +254,12 @@ export class CephCli {
       throw notUnderstood("ceph", text);
     }
   }
+}
+
+/** Splits an address as Ceph prints it, such as `v1:10.0.0.3:0/99`. The host is empty if there is none. */
+export function endpointOf(address: string): Endpoint {
+  const [, host = "", port = 0] = /^\[?([\da-f.:]+)\]?:(\d+)(?:\/\d+)?$/.exec(untyped(address)) ?? [];
+  return { host, port: Number(port) };
 }
 
 /** The blocklist ignores the messenger's version. */

@@ -1,8 +1,17 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { callLater } from "../vfs/system-call.js";
-import { CEPH_CAPS_QUOTED, CephCli, type CephSettings, type Rank, type Session } from "./ceph-cli.js";
+import {
+  CEPH_CAPS_QUOTED,
+  CEPH_MARK_DOWN_CAPS_QUOTED,
+  CephCli,
+  type CephSettings,
+  endpointOf,
+  type Rank,
+  type Session,
+} from "./ceph-cli.js";
 import { cephLayout } from "./ceph-layout.js";
 import type { Layout } from "./colocation.js";
+import { MarkDown, type MarkDownEnv } from "./mark-down.js";
 import type { Run } from "./program.js";
 import { type StorageFence, Unfenceable } from "./storage-fence.js";
 
@@ -23,6 +32,7 @@ const BLOCKLIST_S = 10 * YEAR_S;
 const NO_CLIENT = "192.0.2.0:0/1";
 const MDS_BLOCKLISTS = ["mds_session_blocklist_on_evict", "mds_session_blocklist_on_timeout"];
 const RETRY_MS = 50;
+const SUCCESSOR_POLL_MS = 1_000;
 const ATTRIBUTE_BYTES = 128;
 
 export function cephFence(
@@ -41,6 +51,7 @@ export function cephFence(
 class CephFence implements StorageFence {
   readonly kind = "ceph";
   private fsid = "";
+  private markDown: MarkDown | null = null;
   /** By client id. The MDS forgets a client that is evicted, and a second attempt still needs its address. */
   private readonly locations = new Map<string, Location & Session>();
   /** By client id, for this host's mounts: each share of a mount asks. */
@@ -88,7 +99,10 @@ class CephFence implements StorageFence {
     if (!(await this.ceph.changeBlocklist("rm", NO_CLIENT))) {
       await this.requireMdsBlocklists(ranks);
       warnings.push(`the fence ends after an hour, and old writes can then land. ${this.grantAdvice}`);
-    }
+    } else if (this.settings.markDown && !(await this.ceph.mayMarkDown()))
+      warnings.push(
+        `the fence's key cannot mark daemons down, so clients wait for Ceph's timeouts. Run: ${this.grantCommand}`,
+      );
     return warnings;
   }
 
@@ -97,20 +111,36 @@ class CephFence implements StorageFence {
     return location && cephLayout(this.ceph, location, hosts, this.settings.markDown ?? false);
   }
 
-  async evict(identities: readonly string[]): Promise<string> {
-    const ids = await Promise.all(identities.map((identity) => this.evictOne(identity)));
-    return [...new Set(ids)].map((id) => `client.${id}`).join(", ");
+  start(env: MarkDownEnv): void {
+    if (!this.settings.markDown) return;
+    this.markDown = new MarkDown(this.ceph, env);
+    void this.markDown.watchMonitors();
   }
 
-  private async evictOne(identity: string): Promise<string> {
-    const { id, location } = await this.client(identity);
+  evictionBegan(identities: readonly string[]): void {
+    const address = IDENTITY.exec(identities.at(-1) ?? "")?.[4];
+    if (address !== undefined) void this.markDown?.leaveMonitor(address);
+  }
+
+  async evict(identities: readonly string[]): Promise<string> {
+    const clients = await Promise.all(identities.map((identity) => this.client(identity)));
     // Without an address or a session there is nothing to act on: it was unmounted, or the MDS has evicted it.
-    if (location === null) return id;
-    const { address } = location;
-    const [mayBlocklist, ranks] = await Promise.all([this.blocklist(address), this.ranksOf(location)]);
-    if (mayBlocklist) await Promise.all([this.confirmEntry(address), this.untilNoSession(id, ranks)]);
-    else await this.evictByMds(id, address, ranks);
-    return id;
+    const mounts = clients.flatMap(({ id, location }) => (location === null ? [] : [{ id, location }]));
+    const entries = mounts.map(({ location }) => this.blocklist(location.address));
+    const blocklisted = Promise.all(entries).then((added) => added.every(Boolean));
+    const latest = mounts.at(-1)?.location.address;
+    const markedDown = Promise.resolve(latest && this.markDown?.run(latest, blocklisted));
+    const confirm = async (id: string, location: Location) => {
+      const [isListed, ranks] = await Promise.all([
+        blocklisted,
+        markedDown.then(() => this.ranksOf(location)),
+      ]);
+      if (isListed)
+        await Promise.all([this.confirmEntry(location.address), this.untilNoSession(id, location, ranks)]);
+      else await this.evictByMds(id, location, ranks);
+    };
+    await Promise.all(mounts.map(({ id, location }) => confirm(id, location)));
+    return [...new Set(clients.map(({ id }) => `client.${id}`))].join(", ");
   }
 
   private blocklist(address: string): Promise<boolean> {
@@ -127,22 +157,47 @@ class CephFence implements StorageFence {
   }
 
   /** Until an MDS has the new OSD map, it would carry out the client's renames. */
-  private async untilNoSession(id: string, ranks: readonly Rank[]): Promise<void> {
+  private async untilNoSession(id: string, location: Location, known: readonly Rank[]): Promise<void> {
     const untilMs = performance.now() + this.timeoutMs;
-    while (await this.hasSession(id, ranks)) {
-      if (performance.now() > untilMs) throw new Error(`the MDS still has a session of client.${id}`);
-      await sleep(RETRY_MS);
+    for (let ranks = known; ; await sleep(RETRY_MS)) {
+      const asked = this.hasSession(id, ranks);
+      const successors = await this.successorsDuring(asked, location, ranks);
+      if (successors !== null) ranks = successors;
+      else if (!(await asked)) return;
+      else if (performance.now() > untilMs) throw new Error(`the MDS still has a session of client.${id}`);
     }
   }
 
+  /** An MDS on the client's host may have died with it. Resolves with the new ranks if Ceph replaces it before `asked` ends. */
+  private async successorsDuring(
+    asked: Promise<unknown>,
+    location: Location,
+    ranks: readonly Rank[],
+  ): Promise<Rank[] | null> {
+    const suspects = ranks.filter(({ mds }) => mds.host === endpointOf(location.address).host);
+    const ended = asked.then(
+      () => true,
+      () => true,
+    );
+    while (suspects.length > 0 && !(await Promise.race([ended, sleep(SUCCESSOR_POLL_MS, false)]))) {
+      const now = await this.ranksOf(location);
+      if (suspects.some(({ mds }) => !now.some((rank) => rank.mds.gid === mds.gid))) return now;
+    }
+    return null;
+  }
+
   /** For a key without the cap `osd blocklist`. */
-  private async evictByMds(id: string, address: string, ranks: readonly Rank[]): Promise<void> {
+  private async evictByMds(id: string, location: Location, ranks: readonly Rank[]): Promise<void> {
+    const { address } = location;
     if (ranks.length === 0) throw new Error("Ceph has no active MDS");
     const [hasSession] = await Promise.all([this.hasSession(id, ranks), this.requireMdsBlocklists(ranks)]);
     if (!hasSession) return;
     // Some versions fail at a rank that has no such session.
     await Promise.allSettled(ranks.map((rank) => this.ceph.evictAt(rank, id)));
-    const [until] = await Promise.all([this.ceph.blocklistedUntil(address), this.untilNoSession(id, ranks)]);
+    const [until] = await Promise.all([
+      this.ceph.blocklistedUntil(address),
+      this.untilNoSession(id, location, ranks),
+    ]);
     if (until === 0) throw new Error(`the MDS has not put ${address} on the blocklist. ${this.grantAdvice}`);
   }
 
@@ -155,7 +210,12 @@ class CephFence implements StorageFence {
   }
 
   private get grantAdvice(): string {
-    return `Let the fence's key blocklist: ceph auth caps client.${this.settings.user} ${CEPH_CAPS_QUOTED}`;
+    return `Let the fence's key blocklist: ${this.grantCommand}`;
+  }
+
+  private get grantCommand(): string {
+    const { user, markDown } = this.settings;
+    return `ceph auth caps client.${user} ${markDown ? CEPH_MARK_DOWN_CAPS_QUOTED : CEPH_CAPS_QUOTED}`;
   }
 
   private async hasSession(id: string, ranks: readonly Rank[]): Promise<boolean> {

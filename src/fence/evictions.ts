@@ -46,6 +46,8 @@ export class Evictions {
     return EVICTED + (await this.storage.evict(identities));
   };
 
+  readonly began = (node: string): void => this.storage.evictionBegan?.(this.identities(node));
+
   get unfence(): Unfence | undefined {
     const { readmit } = this.storage;
     if (readmit === undefined) return undefined;

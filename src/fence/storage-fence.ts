@@ -1,5 +1,6 @@
 import type { Mount } from "../vfs/shares/mounts.js";
 import type { Layout } from "./colocation.js";
+import type { MarkDownEnv } from "./mark-down.js";
 import { type Run, said, TIMED_OUT } from "./program.js";
 
 /** A fence that evicts a host's mounts at the storage. Errors and warnings are one line for an operator. */
@@ -19,6 +20,10 @@ export interface StorageFence {
   layout(identity: string, hosts: readonly string[], mayLock?: boolean): Promise<Layout | null>;
   /** Resolves with what it did, once the storage shows that these mounts can write no more. */
   evict(identities: readonly string[]): Promise<string>;
+  /** Called once by a running node, for what has to be known before a host dies. */
+  start?(env: MarkDownEnv): void;
+  /** Called on each surviving host when the leader begins to evict these mounts. */
+  evictionBegan?(identities: readonly string[]): void;
   /** For a fence that would keep the host's next mount out as well. */
   readonly readmit?: (identities: readonly string[]) => Promise<void>;
 }

@@ -9,6 +9,8 @@ import { hostsOf, mountOf, storageFenceOf } from "./configured-fence.js";
 import { Evictions } from "../fence/evictions.js";
 import { Launcher } from "../fence/launcher.js";
 import { OwnMounts } from "../fence/own-mounts.js";
+import { closeMonitorConnections } from "../fence/monitor-connections.js";
+import { isSilent } from "../fence/silence.js";
 
 /** What a node's fence stands on. */
 interface FenceParts {
@@ -25,7 +27,7 @@ export function nodeFence(parts: FenceParts, labels: Record<string, string>): No
 
 /** See `nodeFence`. */
 export class NodeFence {
-  readonly forCoordinator: Pick<CoordinatorDeps, "fence" | "unfence" | "stopOwn">;
+  readonly forCoordinator: Pick<CoordinatorDeps, "fence" | "fenceBegan" | "unfence" | "stopOwn">;
   /** Null without the file node's role. */
   lease: LeaseKeeper | null = null;
   private readonly launcher = new Launcher();
@@ -41,6 +43,7 @@ export class NodeFence {
     const { run } = this.launcher;
     const selfFence = new SelfFence(runtime.scheduler, () => this.lease);
     const storage = storageFenceOf(config, run);
+    storage?.start?.({ runtime, isSilent, closeMonitorConnections });
     const serving = () => selfFence.serving;
     this.selfFence = selfFence;
     this.evictions = storage && new Evictions(storage, () => replica.state);
@@ -50,6 +53,7 @@ export class NodeFence {
     const { command = [], commandTimeoutMs: timeoutMs } = config.fence;
     this.forCoordinator = {
       fence: this.evictions?.fence ?? fenceCommand({ command, timeoutMs, log: runtime.log, run }),
+      fenceBegan: this.evictions?.began,
       unfence: this.evictions?.unfence,
       stopOwn: (incarnation) => selfFence.stop(incarnation),
     };

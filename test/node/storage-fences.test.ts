@@ -44,7 +44,12 @@ describe("the fence for CephFS", () => {
     const mdsmap = (name: string, up: number[]) => ({
       fs_name: name,
       up: Object.fromEntries(up.map((rank) => [`mds_${rank}`, 4_000 + rank])),
-      info: {},
+      info: Object.fromEntries(
+        up.map((rank) => [
+          `gid_${4_000 + rank}`,
+          { gid: 4_000 + rank, name, state: "up:active", addr: "10.0.0.9:6800/1" },
+        ]),
+      ),
     });
     const atRank = (rank: number, command: string): unknown => {
       if (command.startsWith("config get")) return { [command.split(" ")[2] ?? ""]: "true" };

@@ -1,0 +1,25 @@
+import { connect } from "node:net";
+
+/** Where a daemon listens. */
+export interface Endpoint {
+  readonly host: string;
+  readonly port: number;
+}
+
+const PROBE_MS = 200;
+const UNREACHABLE = ["EHOSTUNREACH", "EHOSTDOWN"];
+
+/** True if a host neither accepts nor rejects a TCP connection. Its kernel does one of them, however busy its daemons are. */
+export function isSilent({ host, port }: Endpoint): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect({ host, port, timeout: PROBE_MS });
+    const end = (silent: boolean) => {
+      socket.destroy();
+      resolve(silent);
+    };
+    socket.on("connect", () => end(false));
+    socket.on("error", ({ code = "" }: NodeJS.ErrnoException) => end(UNREACHABLE.includes(code)));
+    // If this process was busy, the response may still be unread.
+    socket.on("timeout", () => setImmediate(end, true));
+  });
+}
