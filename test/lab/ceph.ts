@@ -11,7 +11,7 @@ export const CEPH_FS = "lab";
 /** Of the monitor and the MDS on each server. */
 const IDS = ["a", "b", "c"];
 const monitorAt = (address: string) => `[v2:${address}:3300,v1:${address}:6789]`;
-const OSD_MEMORY_BYTES = 4 * 2 ** 30;
+const OSD_BYTES = 4 * 2 ** 30;
 
 /** A placement group without replicas whose read lease has expired, as in a hang, may stay "laggy" for good (Ceph 16). */
 const LONG_READ_LEASE = "osd pool default read lease ratio = 100";
@@ -51,7 +51,14 @@ function writeKeyrings(etc: string, ids: readonly string[]): string {
     .join("");
 }
 
-function configuration(home: string, fsid: string, servers: readonly string[]): string {
+/** Where the OSDs keep their data: in memory, or in a sparse file. */
+const OBJECT_STORES = {
+  memstore: `memstore device bytes = ${OSD_BYTES}`,
+  bluestore: `bluestore block size = ${OSD_BYTES}`,
+};
+export type ObjectStore = keyof typeof OBJECT_STORES;
+
+function configuration(home: string, fsid: string, servers: readonly string[], store: ObjectStore): string {
   return `[global]
 fsid = ${fsid}
 mon host = ${servers.map(monitorAt).join(",")}
@@ -64,7 +71,7 @@ log file =
 mon cluster log file = ${home}/cluster.log
 osd pool default size = ${servers.length}
 osd pool default pg autoscale mode = off
-osd crush chooseleaf type = 0
+osd crush chooseleaf type = ${servers.length === 1 ? 0 : 1}
 ${servers.length === 1 ? LONG_READ_LEASE : ""}
 [mon]
 mon data = ${home}/mon-$id
@@ -72,21 +79,22 @@ mon data avail crit = 1
 keyring = ${home}/mon-$id/keyring
 [osd]
 osd data = ${home}/osd-$id
-osd objectstore = memstore
-memstore device bytes = ${OSD_MEMORY_BYTES}
+osd objectstore = ${store}
+${OBJECT_STORES[store]}
 [mds]
 mds data = ${home}/mds
 `;
 }
 
 /**
- * CephFS with cephx and Ceph's default timeouts: a monitor, an OSD in memory and an MDS at each of `addresses`. Each host mounts
+ * CephFS with cephx and Ceph's default timeouts: a monitor, an OSD and an MDS at each of `addresses`. Each host mounts
  * with ceph-fuse as `client.NAME`. /etc/ceph is the lab's on every host, so `ceph` works there as root without options.
  */
 export function cephStorage(
   network: Network,
   mountOptions: readonly string[] = [],
   addresses: readonly string[] = [ADDRESSES.storage],
+  store: ObjectStore = "memstore",
 ): Storage {
   const home = join(network.directory, "ceph");
   const etc = join(home, "etc");
@@ -94,7 +102,7 @@ export function cephStorage(
   const ids = IDS.slice(0, addresses.length);
   for (const name of ["etc", "mds", ...ids.flatMap((id, i) => [`mon-${id}`, `osd-${i}`])])
     mkdirSync(join(home, name), { recursive: true });
-  writeFileSync(join(etc, "ceph.conf"), configuration(home, fsid, addresses));
+  writeFileSync(join(etc, "ceph.conf"), configuration(home, fsid, addresses, store));
   writeFileSync(join(home, "keyring"), writeKeyrings(etc, ids), { mode: 0o600 });
   network.binds.push([etc, "/etc/ceph"]);
   return {

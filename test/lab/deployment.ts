@@ -1,11 +1,12 @@
-import { appendFileSync, readFileSync } from "node:fs";
+import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { parseDocument } from "yaml";
 import type { ClientTls } from "../../src/client/options.js";
 import { buildDeb } from "../package/deb.js";
 import { until } from "../until.js";
 import { ADDRESSES, MORE_STORAGE, NODE_NAMES } from "./addresses.js";
 import { BareHosts, must, shell } from "./bare-hosts.js";
-import { cephStorage } from "./ceph.js";
+import { cephStorage, type ObjectStore } from "./ceph.js";
 import { createVolume, joinPool, startPool, untilPoolIsWhole } from "./gluster.js";
 import type { Host } from "./host.js";
 import { hasVirtualIp } from "./keepalived.js";
@@ -13,7 +14,7 @@ import { PASSWORD } from "./lab.js";
 import { commandsOf } from "./manual.js";
 import { joinNetwork } from "./namespaces.js";
 import { Network } from "./network.js";
-import { WITHIN_MS } from "./processes.js";
+import { outputOf, WITHIN_MS } from "./processes.js";
 import type { Servers } from "./storage.js";
 
 export const MOUNT = "/srv/holdfast";
@@ -23,6 +24,7 @@ export interface DeploymentOptions {
   readonly storage: "ceph" | "gluster";
   /** The storage's servers run on the nodes' hosts. */
   readonly isColocated?: boolean;
+  readonly objectStore?: ObjectStore;
 }
 
 /** The first block of commands below a heading of docs/operating/setting-up.md. */
@@ -54,7 +56,7 @@ export class Deployment {
         ? NODE_NAMES.map((name) => [name, ADDRESSES[name]] as const)
         : STORAGE_HOSTS.slice(0, storage === "ceph" ? 1 : undefined);
       const addresses = places.map(([, address]) => address);
-      const ceph = storage === "ceph" ? cephStorage(network, [], addresses) : null;
+      const ceph = storage === "ceph" ? cephStorage(network, [], addresses, options.objectStore) : null;
       const operator = await bare.add("client", ADDRESSES.client);
       const hosts = await Promise.all(NODE_NAMES.map((name) => bare.add(name, ADDRESSES[name])));
       await Promise.all([operator, ...hosts].map((host) => installPackage(host, deb)));
@@ -100,6 +102,7 @@ export class Deployment {
         await until("glusterd responds", WITHIN_MS, () => must(host, "gluster pool list"));
       }
     await this.servers[0].must(["bash", "-ec", glusterStep("The volume")]);
+    if (this.options.isColocated) await must(this.servers[0], glusterStep("Bricks on the same hosts"));
     await untilPoolIsWhole(...this.servers, ...this.hosts);
   }
 
@@ -108,20 +111,29 @@ export class Deployment {
     return this.quietly(host, glusterStep("The mount").replaceAll(/10\.77\.0\.2\d/g, own));
   }
 
+  /** The commands of steps 2 and 3. */
+  get #initAndInstall(): readonly string[] {
+    const { storage, isColocated } = this.options;
+    if (storage === "gluster") return [glusterStep("The cluster"), step("3.")];
+    return isColocated ? commandsOf("operating/fencing", "Ceph on the same hosts") : [step("2."), step("3.")];
+  }
+
   /** Step 2. */
   async init(): Promise<void> {
-    await must(this.operator, this.options.storage === "ceph" ? step("2.") : glusterStep("The cluster"));
+    await must(this.operator, this.#initAndInstall[0] ?? "false");
   }
 
   /** Steps 3 and 4. */
   async install(): Promise<void> {
-    await must(this.operator, step("3."));
+    const result = await shell(this.operator, this.#initAndInstall[1] ?? "false");
+    const printed = outputOf(["step 3"], result) + result.stderr;
+    if (process.env["VERBOSE"]) console.log(printed);
     await this.untilHealthy();
     await until("step 4", WITHIN_MS, () => must(this.operator, step("4."), `${PASSWORD}\n`));
   }
 
-  /** Steps 1 to 4. */
-  async setUp(): Promise<void> {
+  /** Steps 1 to 4. `edits` are paths in cluster.yaml, with their values. */
+  async setUp(edits: Readonly<Record<string, unknown>> = {}): Promise<void> {
     const isCeph = this.options.storage === "ceph";
     if (!isCeph) await this.joinGlusterPool();
     else
@@ -129,7 +141,22 @@ export class Deployment {
         appendFileSync(host.path("/etc/fstab"), `none ${MOUNT} fuse.ceph ceph.id=${host.name},_netdev 0 0\n`);
     await Promise.all(this.hosts.map((host) => (isCeph ? this.mountCeph(host) : this.mountGluster(host))));
     await this.init();
+    if (Object.keys(edits).length > 0) {
+      const file = this.operator.path("/root/holdfast-cluster/cluster.yaml");
+      const plan = parseDocument(readFileSync(file, "utf8"));
+      for (const [path, value] of Object.entries(edits)) plan.setIn(path.split("."), value);
+      writeFileSync(file, String(plan));
+      await must(this.operator, "holdfast init --refresh");
+    }
     await this.install();
+  }
+
+  async moveLeaderTo({ name }: Host): Promise<void> {
+    await until(`${name} leads`, WITHIN_MS, async () => {
+      const rows = await this.items<{ node: string; role: string }>("status");
+      if (rows.some(({ node, role }) => node === name && role === "leader")) return true;
+      return (await shell(this.operator, `holdfast leader move --to ${name}`)).code === 0;
+    });
   }
 
   /** For commands that leave a mount's process behind, which must not keep the shell's output open. */
@@ -170,7 +197,7 @@ export class Deployment {
   }
 
   async close(): Promise<void> {
-    await this.network.close();
+    await this.network.close(process.env["LAB_KEEP"] === "1");
   }
 }
 

@@ -9,8 +9,8 @@ export type FencedStorage = "ceph" | "gluster";
 
 async function grantCeph(lab: Lab): Promise<void> {
   const command = ["ceph", "auth", "get-or-create", "client.holdfast-fence", ...CEPH_CAPS];
-  const keyring = lab.storageHost.path("/etc/ceph/ceph.client.holdfast-fence.keyring");
-  writeFileSync(keyring, await lab.storageHost.must(command), { mode: 0o600 });
+  const keyring = lab.client.path("/etc/ceph/ceph.client.holdfast-fence.keyring");
+  writeFileSync(keyring, await lab.client.must(command), { mode: 0o600 });
   chownSync(keyring, SERVICE_ID, SERVICE_ID);
 }
 

@@ -9,7 +9,7 @@ import { until } from "../until.js";
 import { allWrite, assertStands, davClient, libraryClient, smbClient, Writer } from "./writers.js";
 
 export const KINDS = ["library", "SMB", "WebDAV"] as const;
-const NODE = /holdfast\.js node /;
+export const NODE = /holdfast\.js node /;
 const MOUNT_PROCESS = new RegExp(`^\\S*(ceph-fuse|glusterfs) .*${MOUNT}`);
 
 interface Failover {
@@ -34,19 +34,14 @@ interface Scene {
   readonly lastFailover: number;
 }
 
-const grpcOf = ({ address }: Host) => `${address}:${PORTS.grpc}`;
+export const grpcOf = ({ address }: Host) => `${address}:${PORTS.grpc}`;
 let files = 0;
 
 export async function sceneOf(site: Deployment, victimLeads: boolean): Promise<Scene> {
   await site.untilHealthy();
   const victim = await site.virtualIpOwner();
   const other = site.hosts.find((host) => host !== victim) as Host;
-  const { name: leader } = victimLeads ? victim : other;
-  await until(`${leader} leads`, WITHIN_MS, async () => {
-    const rows = await site.items<{ node: string; role: string }>("status");
-    if (rows.some(({ node, role }) => node === leader && role === "leader")) return true;
-    return (await shell(site.operator, `holdfast leader move --to ${leader}`)).code === 0;
-  });
+  await site.moveLeaderTo(victimLeads ? victim : other);
   const lastFailover = Math.max(0, ...(await failoversAfter(site, 0)).map(({ id }) => Number(id)));
   const name = `file-${++files}`;
   const clients = [
@@ -109,8 +104,8 @@ async function pauseOf(site: Deployment, { victim, other, writers, lastFailover 
 }
 
 /** Runs the command that `status` prints. A GlusterFS mount that reconnects only after its host was let in again needs none. */
-async function mountAsAdvised(site: Deployment, host: Host): Promise<void> {
-  const command = `umount -l ${MOUNT}; mount ${MOUNT}`;
+export async function mountAsAdvised(site: Deployment, host: Host): Promise<void> {
+  const command = `umount -fl ${MOUNT}; mount ${MOUNT}`;
   let isAdvised = false;
   await until(`${host.name} serves again`, 2 * WITHIN_MS, async () => {
     const { code, stdout } = await shell(site.operator, "holdfast status -o json");

@@ -34,7 +34,7 @@ interface Running {
   readonly name: string;
   readonly program: Program;
   readonly session: PersistentSession;
-  readonly route: Route;
+  readonly route: Route<LabNode>;
   rounds: number;
 }
 

@@ -11,7 +11,7 @@ export const COUNTER_BYTES = 8;
 export const CALL_MS = 120_000;
 const BLOCK = 700;
 
-/** How a counter is locked: library and SMB clients share the first, library and WebDAV clients the second. */
+/** How a counter is locked: library, SMB and NFS clients share the first, library and WebDAV clients the second. */
 export type Counter = "range" | "file";
 
 /** A counter's file while its lock is held: the count, then one line for each increment. */
@@ -49,11 +49,15 @@ export class Job {
   readonly rounds = new Map<string, number>();
   /** The step of any client that has taken longest. */
   slowest = { step: "", ms: 0 };
+  /** The longest step of each client. */
+  readonly longestMs = new Map<string, number>();
   private readonly acknowledged = new Map<string, Buffer>();
   private readonly ledgers: Record<Counter, string[]> = { range: [], file: [] };
   private readonly holders = new Map<Counter, string>();
   private readonly running: Promise<void>[] = [];
+  private readonly onLock = new Map<string, () => Promise<void>>();
   private failure: Error | undefined;
+  private timedSinceMs = 0;
   private isOver = false;
 
   constructor(private readonly directory: string) {}
@@ -92,6 +96,17 @@ export class Job {
     }
   }
 
+  /** Runs `strike` when this client next holds a lock, which it keeps meanwhile. `longestMs` counts from there. */
+  async whileLocked(name: string, strike: () => Promise<void>): Promise<void> {
+    this.onLock.set(name, () => {
+      this.onLock.delete(name);
+      this.longestMs.clear();
+      this.timedSinceMs = Date.now();
+      return strike();
+    });
+    while (this.onLock.has(name)) await this.progress(1);
+  }
+
   /** Lets the clients finish their rounds and close. */
   async finish(): Promise<void> {
     this.abort();
@@ -128,36 +143,35 @@ export class Job {
     for (let round = 1; !this.isOver; round++, await sleep(PACE_MS)) {
       // Over the second half of the block before, so that a late write would show.
       const [offset, block] = [((round - 1) * BLOCK) / 2, randomBytes(BLOCK)];
-      await this.timed(`write of ${name}`, client.write(offset, block));
+      await this.timed(name, "write", client.write(offset, block));
       const before = this.acknowledged.get(own) ?? Buffer.alloc(0);
       this.acknowledged.set(own, Buffer.concat([before.subarray(0, offset), block]));
       const version = Buffer.from(`${name}, version ${round}`);
-      await this.timed(`save of ${name}`, client.save(version));
+      await this.timed(name, "save", client.save(version));
       this.acknowledged.set(document, version);
       // Those who poll for a lock would starve beside those who queue for it, so no client gets ahead of the others.
       const done = this.rounds.get(name) ?? 0;
       if (done > Math.min(...this.rounds.values())) continue;
       for (const counter of client.counters)
-        await this.timed(
-          `increment of the ${counter} counter by ${name}`,
-          this.increment(name, client, counter),
-        );
+        await this.timed(name, `increment of the ${counter} counter`, this.increment(name, client, counter));
       this.rounds.set(name, done + 1);
     }
     await client.close();
   }
 
-  private async timed(step: string, running: Promise<void>): Promise<void> {
+  private async timed(name: string, step: string, running: Promise<void>): Promise<void> {
     const beganMs = Date.now();
     await running;
-    const ms = Date.now() - beganMs;
-    if (ms > this.slowest.ms) this.slowest = { step, ms };
+    const ms = Date.now() - Math.max(beganMs, this.timedSinceMs);
+    if (ms > this.slowest.ms) this.slowest = { step: `${step} by ${name}`, ms };
+    this.longestMs.set(name, Math.max(ms, this.longestMs.get(name) ?? 0));
   }
 
   private async increment(name: string, client: JobClient, counter: Counter): Promise<void> {
     const locked = await client.lock(counter);
     assert.equal(this.holders.get(counter), undefined, `the lock of the ${counter} counter is held twice`);
     this.holders.set(counter, name);
+    await this.onLock.get(name)?.();
     const ledger = this.ledgers[counter];
     const count = await locked.count();
     assert.equal(count, ledger.length, `the ${counter} counter`);

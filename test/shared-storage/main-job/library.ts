@@ -1,13 +1,13 @@
 import { connect, type Handle } from "../../../src/client/index.js";
-import type { LabNode } from "../../lab/node.js";
+import type { ClientTls } from "../../../src/client/options.js";
 import { CALL_MS, COUNTER_BYTES, countText, type Files, type JobClient, type Locked } from "./job.js";
 
 /** Past all content, so that the lock is only a signal. */
 export const LOCKED_BYTE = 2 ** 30;
 
 /** A program with the client library, whose session begins at this node. */
-export async function libraryClient(node: LabNode, files: Files): Promise<JobClient> {
-  const session = await connect({ nodes: [node.grpc], deadlineMs: CALL_MS });
+export async function libraryClient(node: string, files: Files, tls?: ClientTls): Promise<JobClient> {
+  const session = await connect({ nodes: [node], deadlineMs: CALL_MS, ...(tls && { tls }) });
   const own = await session.open(`demo:/${files.own}`, { disposition: "create" });
   const shared = await session.open(`demo:/${files.counters.range}`, { access: "read-write" });
   const range = { offset: LOCKED_BYTE, length: 1 };

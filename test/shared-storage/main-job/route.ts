@@ -3,19 +3,25 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { LabNode } from "../../lab/node.js";
 import { CALL_MS, PACE_MS } from "./job.js";
 
+/** A client whose request a dead host has acknowledged gets no reset from the virtual IP's new host until it sends a keepalive. */
+export const KEEPALIVE_MS = 1_000;
+
+/** A node, or the virtual IP. */
+type Server = Pick<LabNode, "address" | "dav" | "isDead">;
+
 /** The nodes as a client finds them that has all their addresses from DNS: it stays with one until that fails. */
-export class Route {
+export class Route<Node extends Server = Server> {
   private at: number;
 
   constructor(
-    private readonly nodes: readonly LabNode[],
-    first: LabNode,
+    private readonly nodes: readonly Node[],
+    first: Node,
   ) {
     this.at = nodes.indexOf(first);
   }
 
-  get node(): LabNode {
-    return this.nodes[this.at % this.nodes.length] as LabNode;
+  get node(): Node {
+    return this.nodes[this.at % this.nodes.length] as Node;
   }
 
   next(): void {

@@ -26,7 +26,7 @@ import {
 } from "../../../src/testing/smb/talker.js";
 import { PASSWORD } from "../../lab/lab.js";
 import { TcpSmbClient } from "../../lab/smb.js";
-import { persistently, type Route } from "./route.js";
+import { KEEPALIVE_MS, persistently, type Route } from "./route.js";
 
 const PERSISTENT = Buffer.from([2, 0, 0, 0]);
 const READ_WRITE_HANDLE = 7;
@@ -139,6 +139,7 @@ export class PersistentSession {
 
   private async reconnect(): Promise<TcpSmbClient | null> {
     const talker = await TcpSmbClient.connect(this.route.node.address, this.guid, 1_000).catch(() => null);
+    talker?.socket.setKeepAlive(true, KEEPALIVE_MS);
     if (talker !== null && (await this.route.watching(this.resume(talker), () => talker.socket.destroy()))) {
       this.connections += 1;
       return (this.talker = talker);

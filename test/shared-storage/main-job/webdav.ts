@@ -1,7 +1,10 @@
 import assert from "node:assert/strict";
+import http from "node:http";
+import https from "node:https";
+import { buffer } from "node:stream/consumers";
 import { PASSWORD } from "../../lab/lab.js";
 import { COUNTER_BYTES, countText, type Files, type JobClient } from "./job.js";
-import { persistently, type Route } from "./route.js";
+import { KEEPALIVE_MS, persistently, type Route } from "./route.js";
 
 interface Response {
   readonly status: number;
@@ -15,7 +18,7 @@ const lockInfo = (owner: string) =>
 const LOCK_DISCOVERY = `<propfind xmlns="DAV:"><prop><lockdiscovery/></prop></propfind>`;
 
 /** A WebDAV client. It repeats a request at the next node after a broken connection or a 503. */
-export function webdavClient(route: Route, files: Files): JobClient {
+export function webdavClient(route: Route, files: Files, ca?: string): JobClient {
   const ask = (
     method: string,
     path: string,
@@ -25,13 +28,15 @@ export function webdavClient(route: Route, files: Files): JobClient {
     persistently<Response>(`${method} ${path}`, async (isRepeat) => {
       const abort = new AbortController();
       const send = async () => {
-        const response = await fetch(`${route.node.dav}/demo/${path}`, {
-          method,
-          headers: { ...headers, authorization: `Basic ${btoa(`anna:${PASSWORD}`)}` },
-          body,
-          signal: abort.signal,
-        });
-        return { status: response.status, body: Buffer.from(await response.arrayBuffer()), isRepeat };
+        const options = { method, headers, auth: `anna:${PASSWORD}`, ca, signal: abort.signal };
+        const response = await new Promise<http.IncomingMessage>((resolve, reject) =>
+          (ca === undefined ? http : https)
+            .request(`${route.node.dav}/demo/${path}`, options, resolve)
+            .on("socket", (socket) => socket.setKeepAlive(true, KEEPALIVE_MS))
+            .on("error", reject)
+            .end(body),
+        );
+        return { status: response.statusCode ?? 0, body: await buffer(response), isRepeat };
       };
       const response = await route.watching(send(), () => abort.abort()).catch(() => null);
       if (response !== null && response.status !== 503) return response;
