@@ -54,6 +54,7 @@ export async function cephLayout(
   mount: { readonly fileSystem: number; readonly address: string },
   hosts: readonly string[],
   markDown: boolean,
+  probe = probeMonitorConnections,
 ): Promise<Layout | null> {
   const monitors = (await ceph.json(MONITOR_MAP, "mon", "dump")).flatMap(
     ([endpoint = ""]) => parseAddress(endpoint) ?? [],
@@ -85,7 +86,7 @@ export async function cephLayout(
   }
   warnings.push(
     ...(await settingsWarning(ceph)),
-    ...(await unitWarning(monitors)),
+    ...(await unitWarning(monitors.map((monitor) => probe(monitor)))),
     ...(await clientsWarning(ceph, fileSystem.fs_name, [...ownHosts, ...servers])),
   );
   return { pause: pause("about 10 to 15 s"), warnings };
@@ -144,9 +145,9 @@ async function settingsWarning(ceph: Ceph): Promise<string[]> {
   return [`the monitors' settings add up to 6 s to the pause. Run: ${commands.join("; ")}`];
 }
 
-async function unitWarning(monitors: readonly { host: string; port: number }[]): Promise<string[]> {
+async function unitWarning(probes: readonly Promise<void>[]): Promise<string[]> {
   try {
-    await Promise.all(monitors.map((monitor) => probeMonitorConnections(monitor)));
+    await Promise.all(probes);
     return [];
   } catch (error) {
     return [`a dead monitor can add 40 s to the pause, because ${(error as Error).message}`];

@@ -12,31 +12,31 @@ const RESPONSE_WITHIN_MS = 5_000;
 const CONNECT_WITHIN_MS = 1_000;
 
 /** Closes this host's connections to the monitor at an IP address, and resolves with their number. Rejects with one line. */
-export function closeMonitorConnections(address: string, socket = MONITORS_SOCKET): Promise<number> {
-  return request(address, socket);
+export function closeMonitorConnections(address: string): Promise<number> {
+  return request(address);
 }
 
 /**
  * Rejects unless the unit closes a connection that this process makes to the monitor. All other connections stay open.
  * A monitor that is down says nothing about the unit, so it passes.
  */
-export async function probeMonitorConnections(
-  monitor: { readonly host: string; readonly port: number },
-  socket = MONITORS_SOCKET,
-): Promise<void> {
+export async function probeMonitorConnections(monitor: {
+  readonly host: string;
+  readonly port: number;
+}): Promise<void> {
   const connection = connect(monitor).on("error", () => undefined);
   try {
     const connected = once(connection, "connect", { signal: AbortSignal.timeout(CONNECT_WITHIN_MS) });
     if ((await connected.catch(() => null)) === null) return;
-    if ((await request(`${monitor.host} ${connection.localPort}`, socket)) === 0)
+    if ((await request(`${monitor.host} ${connection.localPort}`)) === 0)
       throw new Error(`${MONITORS_UNIT} closed no connection: the kernel needs CONFIG_INET_DIAG_DESTROY`);
   } finally {
     connection.destroy();
   }
 }
 
-async function request(line: string, socket: string): Promise<number> {
-  const connection = connect({ path: socket, timeout: RESPONSE_WITHIN_MS });
+async function request(line: string): Promise<number> {
+  const connection = connect({ path: MONITORS_SOCKET, timeout: RESPONSE_WITHIN_MS });
   connection.on("timeout", () => connection.destroy(new Error(`no response in ${RESPONSE_WITHIN_MS} ms`)));
   const response = await text(connection.end(`${line}\n`)).catch((error: Error) => error.message);
   const count = /^closed (\d+)\n$/.exec(response)?.[1];

@@ -299,6 +299,8 @@ describe("holdfast init", () => {
       [{ vip: "192.0.2" }, /--vip is "192.0.2"/],
       [{ storage: "zfs" }, /--storage is "zfs"/],
       [{ storage: "local" }, /cannot share local storage/],
+      [{ storage: "nfs", markDown: true }, /--mark-down needs --storage ceph/],
+      [{ fenceCommand: "off", markDown: true }, /without --fence-command/],
       [{ storage: "gluster" }, /name of the volume/],
       [{ share: ["demo=/etc"] }, /not below/],
       [{ share: ["a", "b=a/b"] }, /overlap/],
