@@ -62,6 +62,7 @@ function build(directory) {
   addCommands();
   addManual();
   addChangelog();
+  write("usr/share/lintian/overrides/holdfast", readFileSync(join(here, "lintian-overrides")));
   const name = addControl();
   // Whatever the umask, and the modes in the checkout.
   run("chmod", "-R", "u=rwX,go=rX,a-s", tree);
@@ -92,6 +93,8 @@ function addProgram(packages) {
   const tarball = run("npm", "pack", root, "--silent", "--ignore-scripts").trim().split("\n").at(-1);
   run("tar", "-xf", tarball, "-C", program, "--strip-components=1", "--no-same-owner");
   for (const path of packages) copyPackage(join(root, path), join(program, path));
+  // Dependencies are only loaded, so their own commands need no interpreter.
+  run("find", join(program, "node_modules"), "-type", "f", "-exec", "chmod", "a-x", "{}", "+");
   // Not on the PATH, where it would hide the system's.
   copyFileSync(process.execPath, join(program, "node"));
 }
