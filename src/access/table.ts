@@ -207,6 +207,7 @@ export const FILE_REQUESTS: Rows<BodyOf<v1.FileRequest>> = {
   put: "writer",
   setAttributes: "writer",
   symlink: "writer",
+  mknod: "writer",
   locate: "reader",
   // By name; by request id it names no share.
   resolve: "writer",

@@ -5,6 +5,7 @@ import { accessMaskOf, descriptorOfMode } from "../modes/access-mask.js";
 import * as rules from "../modes/rules.js";
 import type { Change, Credentials, Inode, Labels, Refusal } from "../modes/rules.js";
 import type { OpenDirectory, Vfs, VfsStat } from "../vfs/api.js";
+import { isSpecial } from "../vfs/special-files.js";
 import { openDirectory } from "../vfs/directory.js";
 import { ABSENT } from "../vfs/names.js";
 import { access } from "../wire/access.js";
@@ -197,13 +198,13 @@ async function readInode(vfs: Vfs, path: string, known?: VfsStat): Promise<Seen>
   if (stat === null)
     throw new HoldfastError(ErrorCode.OBJECT_NAME_NOT_FOUND, `${path}: no such file or directory`);
   if (stat.posix === undefined) throw new HoldfastError(ErrorCode.NOT_SUPPORTED, "this storage has no modes");
-  const { mode, uid, gid, symlink } = stat.posix;
+  const { mode, uid, gid } = stat.posix;
   return {
     fileId: stat.fileId,
     mode,
     uid,
     gid,
-    type: stat.directory ? "directory" : symlink ? "special" : "file",
+    type: stat.directory ? "directory" : isSpecial(stat) ? "special" : "file",
   };
 }
 

@@ -114,6 +114,8 @@ const FEATURES = {
   memberReplacement: 11,
   /** A POSIX session keeps a record for its protocol, and has slots for several sessions of NFS. */
   clientRecords: 11,
+  /** A POSIX session makes FIFOs and sockets, and its symbolic links get an owner. */
+  specialFiles: 11,
   /** A POSIX session may set a creation time. */
   posixCreationTimes: 11,
   /** The outcome of a POSIX session's mkdir or symlink describes what it has made. */

@@ -43,7 +43,12 @@ export interface PosixStat {
   readonly accessedTicks: number;
   readonly usedBytes: number;
   readonly symlink: boolean;
+  readonly fifo?: boolean;
+  readonly socket?: boolean;
 }
+
+/** What `Vfs.mknod` makes. */
+export type SpecialType = "fifo" | "socket";
 
 /** Mode, uid and gid as a POSIX session has set them. */
 export interface PosixLabels {
@@ -119,14 +124,14 @@ export interface VfsFile {
 }
 
 export interface ListOptions {
-  /** For POSIX sessions: a symbolic link is an entry of its own, and each stat has `posix`. */
+  /** For POSIX sessions: a symbolic link, FIFO or socket is an entry of its own, and each stat has `posix`. */
   readonly posix?: boolean;
   /** Of `names`: also the hidden names of files that were removed while they were open. */
   readonly withRemoved?: boolean;
 }
 
 export interface StatOptions extends ListOptions {
-  /** What metadata.ts keeps may be left out, which saves a system call. */
+  /** What metadata.ts keeps may be left out, the labels in `posix` too, which saves a system call. */
   readonly bare?: boolean;
   /** The caller will need the security descriptor. It may come with the stat, which saves waiting for the storage once. */
   readonly withDescriptor?: boolean;
@@ -161,6 +166,8 @@ export interface Vfs {
   unlink(path: string): Promise<void>;
   /** Creates a symbolic link exclusively; `target` is any text. Durable only after `syncDirectory`. */
   symlink?(path: string, target: string): Promise<void>;
+  /** The same for a FIFO or a socket. It is never opened. */
+  mknod?(path: string, type: SpecialType): Promise<void>;
   /** The text of a symbolic link; INVALID_PARAMETER for anything else. */
   readLink?(path: string): Promise<string>;
   /** `mode`: the most that it allows; the umask or the ACL of its parent may allow less. */
@@ -251,9 +258,11 @@ export interface VfsAttributes extends FileAttributes {
   readonly createdTicks?: number;
   /**
    * Kept where the storage can; a file without its owner's write bit is read-only. If this is present, even empty, the path may
-   * be a symbolic link, which keeps only times.
+   * be a symbolic link, FIFO or socket, which keeps only these and times. The mode of a link stays.
    */
   readonly labels?: PosixLabels;
+  /** Of a symbolic link, FIFO or socket that is new or about to go: what `labels` does not name is forgotten. */
+  readonly resetsLabels?: boolean;
   /** NOT_SUPPORTED unless the uid and gid of `labels` can be kept. */
   readonly needsOwner?: boolean;
 }

@@ -14,6 +14,8 @@ export interface Entry {
   isFile(): boolean;
   isDirectory(): boolean;
   isSymbolicLink(): boolean;
+  isFIFO(): boolean;
+  isSocket(): boolean;
 }
 
 /** What is read in one go; the event loop is held while it takes that in. */
@@ -22,7 +24,7 @@ const BYTES_AT_ONCE = 32 * 1024;
 
 /** Offsets in `struct linux_dirent64`. */
 const [LENGTH_AT, TYPE_AT, NAME_AT] = [16, 18, 19];
-const [DT_UNKNOWN, DT_DIR, DT_REG, DT_LNK] = [0, 4, 8, 10];
+const [DT_UNKNOWN, DT_FIFO, DT_DIR, DT_REG, DT_LNK, DT_SOCK] = [0, 1, 4, 8, 10, 12];
 const IS_LITTLE_ENDIAN = endianness() === "LE";
 
 let loaded: Promise<SystemCall | null> | undefined;
@@ -94,5 +96,13 @@ class TypedEntry implements Entry {
 
   isSymbolicLink(): boolean {
     return this.type === DT_LNK;
+  }
+
+  isFIFO(): boolean {
+    return this.type === DT_FIFO;
+  }
+
+  isSocket(): boolean {
+    return this.type === DT_SOCK;
   }
 }

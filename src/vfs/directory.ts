@@ -1,4 +1,4 @@
-import type { OpenDirectory, Vfs } from "./api.js";
+import type { OpenDirectory, SpecialType, Vfs } from "./api.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 
 /** Opens a directory of any share. The root is always open, and a share without directory handles walks at each call. */
@@ -17,15 +17,19 @@ export function readDescriptor(vfs: Vfs, path: string): Promise<Uint8Array | nul
 
 /** Throws NOT_SUPPORTED where the storage has no symbolic links. */
 export function makeSymlink(vfs: Vfs, path: string, target: string): Promise<void> {
-  return vfs.symlink?.(path, target) ?? noSymlinks();
+  return vfs.symlink?.(path, target) ?? lacks("symbolic links");
 }
 
 export function readLink(vfs: Vfs, path: string): Promise<string> {
-  return vfs.readLink?.(path) ?? noSymlinks();
+  return vfs.readLink?.(path) ?? lacks("symbolic links");
 }
 
-function noSymlinks(): Promise<never> {
+export function mknod(vfs: Vfs, path: string, type: SpecialType): Promise<void> {
+  return vfs.mknod?.(path, type) ?? lacks("FIFOs and sockets");
+}
+
+function lacks(what: string): Promise<never> {
   return Promise.reject(
-    new HoldfastError(ErrorCode.NOT_SUPPORTED, "the storage of this share has no symbolic links"),
+    new HoldfastError(ErrorCode.NOT_SUPPORTED, `the storage of this share has no ${what}`),
   );
 }

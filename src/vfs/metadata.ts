@@ -2,7 +2,7 @@
  * The one owner of what Holdfast keeps about a file besides its content and stat:
  *
  * - DOS attributes and the creation time, in the extended attribute `user.holdfast.marks`. They follow the inode.
- * - Mode, uid and gid of POSIX sessions (posix-labels.ts), in `user.holdfast.posix`.
+ * - Mode, uid and gid of POSIX sessions (posix-labels.ts), in `user.holdfast.posix`, or in an owner record (special-files.ts).
  * - The id of its named streams (streams.ts), in `user.holdfast.streams`.
  * - What Samba left in `user.DOSATTRIB` and `user.DosStream.*`. It is only read.
  * - The security descriptor, in Samba's attribute `user.NTACL`. It follows the inode too.

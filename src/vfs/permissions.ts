@@ -83,6 +83,7 @@ const CHANGES_NAMES: ReadonlySet<v1.EffectKind> = new Set([
   v1.EffectKind.EFFECT_CREATE,
   v1.EffectKind.EFFECT_MKDIR,
   v1.EffectKind.EFFECT_SYMLINK,
+  v1.EffectKind.EFFECT_MKNOD,
   v1.EffectKind.EFFECT_SUPERSEDE,
   v1.EffectKind.EFFECT_DELETE,
   v1.EffectKind.EFFECT_RENAME,

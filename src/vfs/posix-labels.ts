@@ -63,6 +63,8 @@ export function withPosix(stat: VfsStat, stats: BigIntStats, labels: PosixLabels
     accessedTicks: ticksOf(stats.atimeNs),
     usedBytes: allocatedBytes(stats),
     symlink: stats.isSymbolicLink(),
+    fifo: stats.isFIFO(),
+    socket: stats.isSocket(),
   };
   return { ...stat, posix };
 }

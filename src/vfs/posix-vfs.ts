@@ -18,6 +18,7 @@ import type {
   ListOptions,
   OpenDirectory,
   OpenOptions,
+  SpecialType,
   StatOptions,
   Vfs,
   VfsAttributes,
@@ -43,9 +44,10 @@ import { PosixFile, SyncGuard } from "./posix-file.js";
 import { isReadOnlyMode, readLabels, setLabels, withPosix } from "./posix-labels.js";
 import { toVfsStat } from "./posix-stat.js";
 import { checkKind, linkRejected, PosixWalk } from "./posix-walk.js";
-import { isFile, servedName, servedNames } from "./served-names.js";
+import { isServed, servedName, servedNames } from "./served-names.js";
 import type { SnapshotPattern } from "./snapshot-pattern.js";
 import { SnapshotGuard, snapshotName } from "./snapshots.js";
+import { isSpecial, makeSpecialFile, setOwner, withOwner } from "./special-files.js";
 import { StatThread } from "./stat-thread.js";
 
 const OPEN_FLAGS = constants.O_NOFOLLOW | constants.O_NONBLOCK | constants.O_NOCTTY;
@@ -199,6 +201,11 @@ export class PosixVfs implements Vfs {
     });
   }
 
+  mknod(path: string, type: SpecialType): Promise<void> {
+    this.guard.check();
+    return this.at(path, `mknod ${path}`, (name) => makeSpecialFile(name, type));
+  }
+
   readLink(path: string): Promise<string> {
     return this.at(path, `read the link ${path}`, (name) => readlink(name));
   }
@@ -219,9 +226,11 @@ export class PosixVfs implements Vfs {
     const { labels } = attributes;
     const setsTimes = attributes.accessedMs !== undefined || attributes.modifiedMs !== undefined;
     const set = async (name: string, stats: BigIntStats) => {
-      if (stats.isSymbolicLink()) {
-        if (setsTimes) await this.setTimes(name, attributes);
-        // A link cannot be opened for an fsync.
+      if (!stats.isFile() && !stats.isDirectory()) {
+        await setOwner(this, name, stats, attributes);
+        if (!setsTimes) return;
+        await this.setTimes(name, attributes);
+        // A special file cannot be opened for an fsync.
         return this.syncDirectory(parentOf(path));
       }
       if (attributes.descriptor !== undefined)
@@ -281,8 +290,7 @@ export class PosixVfs implements Vfs {
   async *names(path: string, options?: ListOptions): AsyncGenerator<readonly string[]> {
     const entries = await this.entries(path);
     try {
-      const withLinks = options?.posix || this.options.listsLinks;
-      for await (const names of servedNames(entries, withLinks, options?.withRemoved))
+      for await (const names of servedNames(entries, this.options.listsLinks, options))
         yield this.snapshots.listed(path, names);
     } catch (error) {
       throw fileError(error, placeOf(path));
@@ -299,7 +307,7 @@ export class PosixVfs implements Vfs {
         continue;
       const kind = entry.isSymbolicLink()
         ? "the link"
-        : isFile(entry)
+        : isServed(entry)
           ? "a name that is not UTF-8,"
           : "the device, pipe or socket";
       found.push(`${kind} ${JSON.stringify(String(entry.name))}`);
@@ -319,7 +327,7 @@ export class PosixVfs implements Vfs {
   ): Promise<readonly (VfsStat | null)[]> {
     return this.inDirectory(path, placeOf(path), async (directory) => {
       const stats = await (names.length > (this.stats.isReady ? 1 : FEW)
-        ? this.stats.ask(directory, names, this.walk.device, this.options.readsSamba, options?.posix)
+        ? this.statInThread(directory, names, options)
         : this.statEach(directory, names, options));
       // One entry that fails is left out. If the directory cannot be searched, or its mount has failed, it must not pass for empty.
       if (stats.includes(null)) await lstat(directory);
@@ -328,6 +336,24 @@ export class PosixVfs implements Vfs {
       if (listed.length === names.length) return stats;
       return stats.map((stat, i) => (listed.includes(names[i] ?? "") ? stat : null));
     });
+  }
+
+  private async statInThread(
+    directory: string,
+    names: readonly string[],
+    options?: ListOptions,
+  ): Promise<(VfsStat | null)[]> {
+    const found = await this.stats.ask(
+      directory,
+      names,
+      this.walk.device,
+      this.options.readsSamba,
+      options?.posix,
+    );
+    const stats: (VfsStat | null)[] = [];
+    for (const stat of found)
+      stats.push(stat && isSpecial(stat) ? await withOwner(this, stat).catch(() => stat) : stat);
+    return stats;
   }
 
   /** One after the other: a call into a share counts as one thread of the pool. */
@@ -422,6 +448,8 @@ export class PosixVfs implements Vfs {
     isRoot = false,
   ): VfsStat | Promise<VfsStat> {
     const plain = toVfsStat(stats);
+    if (!options?.bare && !stats.isFile() && !stats.isDirectory())
+      return withOwner(this, withPosix(plain, stats, {}));
     if (options?.bare || this.extended === null) return options?.posix ? withPosix(plain, stats, {}) : plain;
     const marked = this.extended.readLater(name).then((info) => withDosInfo(plain, info));
     if (!options?.posix) return marked;
@@ -461,12 +489,12 @@ export class PosixVfs implements Vfs {
     path: string,
     what: string,
     use: (name: string, stats: BigIntStats) => Promise<T>,
-    allowsLink = false,
+    allowsSpecial = false,
   ): Promise<T> {
     return this.at(path, what, (name) =>
       withFd(openFd(name, O_PATH | constants.O_NOFOLLOW), async (fd) => {
         const stats = await statFd(fd);
-        checkKind(stats, this.walk.device, what, allowsLink);
+        checkKind(stats, this.walk.device, what, allowsSpecial);
         return use(`/proc/self/fd/${fd}`, stats);
       }),
     );
@@ -504,10 +532,14 @@ const FEW = 16;
 /** Things that `unlisted` tells of. */
 const UNLISTED_SHOWN = 3;
 
-async function servedStat(name: string, device: bigint, allowsLink?: boolean): Promise<BigIntStats | null> {
+async function servedStat(
+  name: string,
+  device: bigint,
+  allowsSpecial?: boolean,
+): Promise<BigIntStats | null> {
   try {
     const stats = await lstat(name, { bigint: true });
-    checkKind(stats, device, name, allowsLink);
+    checkKind(stats, device, name, allowsSpecial);
     return stats;
   } catch {
     return null;

@@ -8,6 +8,7 @@ import { type LinuxCalls, linuxCalls } from "./linux-calls.js";
 import { closeFd, O_PATH, openFd, statFd } from "./posix-calls.js";
 import { errnoOf } from "../wire/errno.js";
 import { fileError } from "./posix-errors.js";
+import { isServed } from "./served-names.js";
 
 const DIRECTORY = O_PATH | constants.O_DIRECTORY | constants.O_NOFOLLOW;
 
@@ -305,10 +306,10 @@ export function linkRejected(what: string, component: string): HoldfastError {
   );
 }
 
-/** Throws unless the thing is a regular file or a directory of the share's own file system. */
-export function checkKind(stats: BigIntStats, device: bigint, what: string, allowsLink = false): void {
-  if (stats.isSymbolicLink() && !allowsLink) throw linkRejected(what, "it");
-  if (!stats.isFile() && !stats.isDirectory() && !stats.isSymbolicLink())
+/** Throws unless the thing is of a type that is served, and of the share's own file system. */
+export function checkKind(stats: BigIntStats, device: bigint, what: string, posix = false): void {
+  if (stats.isSymbolicLink() && !posix) throw linkRejected(what, "it");
+  if (!isServed(stats, posix))
     throw new HoldfastError(
       ErrorCode.ACCESS_DENIED,
       `${what}: it is a device, pipe or socket, which a share does not serve`,

@@ -64,9 +64,9 @@ export function withSnapshots(vfs: Vfs, snapshots: Snapshots, openSnapshot: Open
     async statAll(path, entries, options) {
       if (!isInSnapshot(path)) return vfs.statAll(path, entries, options);
       if (path !== SNAPSHOTS)
-        return (await routed.statAll(path, entries)).map((each) => inSnapshot(path, each));
+        return (await routed.statAll(path, entries, options)).map((each) => inSnapshot(path, each));
       const stats = [];
-      for (const token of entries) stats.push(await stat(`${path}/${token}`));
+      for (const token of entries) stats.push(await stat(`${path}/${token}`, options));
       return stats;
     },
     async open(path, options) {

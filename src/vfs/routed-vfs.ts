@@ -1,6 +1,6 @@
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { ListOptions, Vfs, VfsFile } from "./api.js";
-import { makeSymlink, openDirectory, readDescriptor, readLink } from "./directory.js";
+import { makeSymlink, mknod, openDirectory, readDescriptor, readLink } from "./directory.js";
 
 /** "lookup" reads names or attributes, "read" content. A "sync" or "close" changes nothing that others see. */
 export type CallKind = "lookup" | "read" | "change" | "sync" | "close";
@@ -36,6 +36,7 @@ export function forwardingVfs(
     renameNew: (from, to) => between(from, to, (vfs, a, b) => vfs.renameNew?.(a, b) ?? NOT_DONE),
     unlink: (path) => at(path, "change", (vfs, stored) => vfs.unlink(stored)),
     symlink: (path, target) => at(path, "change", (vfs, stored) => makeSymlink(vfs, stored, target)),
+    mknod: (path, type) => at(path, "change", (vfs, stored) => mknod(vfs, stored, type)),
     readLink: (path) => at(path, "lookup", readLink),
     makeDirectory: (path, mode) => at(path, "change", (vfs, stored) => vfs.makeDirectory(stored, mode)),
     removeDirectory: (path) => at(path, "change", (vfs, stored) => vfs.removeDirectory(stored)),

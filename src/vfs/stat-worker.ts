@@ -9,6 +9,7 @@ import { extendedAttributes } from "./extended-attributes.js";
 import { inodeMetadata, withDosInfo } from "./metadata.js";
 import { readLabelsSync, withPosix } from "./posix-labels.js";
 import { toVfsStat } from "./posix-stat.js";
+import { isServed } from "./served-names.js";
 import type { StatResponse, StatQuestion } from "./stat-thread.js";
 
 parentPort?.on("message", (question: StatQuestion) => void statAll(question));
@@ -26,11 +27,10 @@ async function statAll({ directory, names, device, readsSamba, posix }: StatQues
   parentPort?.postMessage({ stats } satisfies StatResponse);
 }
 
-function statOf(name: string, device: bigint, allowsLink: boolean): BigIntStats | null {
+function statOf(name: string, device: bigint, posix: boolean): BigIntStats | null {
   try {
     const stats = lstatSync(name, { bigint: true });
-    const isServed = stats.isFile() || stats.isDirectory() || (allowsLink && stats.isSymbolicLink());
-    return isServed && stats.dev === device ? stats : null;
+    return isServed(stats, posix) && stats.dev === device ? stats : null;
   } catch {
     return null;
   }

@@ -50,7 +50,10 @@ function streamsVfs(vfs: Vfs, store: StreamStore): Vfs {
     async stat(path, options) {
       const stat = await orEmpty(path, routed.stat(path, options), null);
       const file = fileOfStream(path);
-      const ofFile = stat === null || file === null || !isRouted(path) ? null : await vfs.stat(file);
+      const ofFile =
+        stat === null || file === null || !isRouted(path)
+          ? null
+          : await vfs.stat(file, { posix: !!options?.posix });
       return stat && ofFile ? asStreamOf(ofFile, stat) : stat;
     },
     list: (path, after, limit, options) =>

@@ -17,7 +17,7 @@ const CALLS = [
 ];
 
 /** Those that reach only an NFS server. */
-export const NFS_CALLS = ["symlink", "symlinkat", "readlinkat", "fchown", "fchownat", "lchown"];
+export const NFS_CALLS = ["symlink", "symlinkat", "readlinkat", "fchown", "fchownat", "lchown", "mknodat"];
 
 /** Programs hide or reword errors, and say nothing of waits. Before a command, these words record both in `file`. */
 export function strace(file: string, more: readonly string[] = []): string[] {

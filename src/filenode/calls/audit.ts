@@ -83,6 +83,7 @@ function actionOf(request: v1.IFileRequest, response: v1.IFileResponse): string 
   if (request.setAttributes)
     return (request.setAttributes.size ?? null) === null ? "set-attributes" : "truncate";
   if (request.symlink) return "symlink";
+  if (request.mknod) return "mknod";
   if (request.remove) return "delete";
   if (request.makeDirectory) return "mkdir";
   if (request.rename) return "rename";

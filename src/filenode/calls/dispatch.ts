@@ -14,7 +14,7 @@ import { ackLeaseCall, lockCall, posixLockCall, testLockCall } from "./lock.js";
 import { downgradeCall } from "./downgrade.js";
 import { linkCall, makeDirectoryCall, removeCall, renameCall } from "./names.js";
 import { setAttributesCall } from "./posix-attributes.js";
-import { discountHiddenNames, locateCall, symlinkCall } from "./posix-names.js";
+import { discountHiddenNames, locateCall, mknodCall, symlinkCall } from "./posix-names.js";
 import { checkFileOfHandle, handleStateCall, setClientRecordCall } from "./posix-state.js";
 import { targetOf } from "./target.js";
 import { removeTreeCall } from "./remove-tree.js";
@@ -83,6 +83,7 @@ function run(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Repl
   if (setAttributes)
     return recordedIfRejected(core, call, () => setAttributesCall(core, call, setAttributes));
   if (request.symlink) return symlinkCall(core, call, request.symlink);
+  if (request.mknod) return mknodCall(core, call, request.mknod);
   if (request.locate) return locateCall(core, call, request.locate);
   if (request.handleState) return handleStateCall(core, call, request.handleState);
   if (request.setClientRecord) return setClientRecordCall(core, call, request.setClientRecord);

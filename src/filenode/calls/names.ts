@@ -2,6 +2,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { access } from "../../wire/access.js";
 import type { Vfs, VfsStat } from "../../vfs/api.js";
+import { isSpecial } from "../../vfs/special-files.js";
 import type { NodeCore } from "../core.js";
 import { aclsIn, modesIn, type Named, resolve, type Resolved, type Wanted } from "../resolve.js";
 import { sameEntry } from "../effects/same-entry.js";
@@ -46,7 +47,7 @@ export function renameCall(core: NodeCore, call: Call, request: v1.IRenameReques
       path,
       fileId: source?.fileId ?? "",
       directory: !!source?.directory,
-      symlink: !!source?.posix?.symlink,
+      special: isSpecial(source),
     });
     return {
       kind: v1.EffectKind.EFFECT_RENAME,
@@ -90,10 +91,10 @@ function linkByPath(core: NodeCore, call: Call, request: v1.ILinkRequest): Promi
     request,
     { use: "write", access: core.aclMode(request.share ?? "") === "modes" ? 0 : access.writeData },
     async ({ vfs, share, path, stat }) => {
-      const { fileId = "", directory = false, posix } = existing(call, path, stat) ?? {};
+      const { fileId = "", directory = false } = existing(call, path, stat) ?? {};
       if (directory)
         throw new HoldfastError(ErrorCode.FILE_IS_A_DIRECTORY, `${path}: a directory has one name only`);
-      const target = await newName({ vfs, share, path, fileId, directory, symlink: !!posix?.symlink });
+      const target = await newName({ vfs, share, path, fileId, directory, special: isSpecial(stat) });
       return { kind: v1.EffectKind.EFFECT_LINK, share, path, fileId, ...target };
     },
   );
@@ -127,7 +128,7 @@ interface Source extends Pick<Resolved, "vfs" | "share" | "path"> {
   readonly fileId: string;
   readonly directory: boolean;
   /** It has no descriptor of its own. */
-  readonly symlink?: boolean;
+  readonly special?: boolean;
 }
 
 /** Runs `use` with the source where it is now. */
@@ -174,7 +175,7 @@ function newNameOf(
     const targetFileId = await (call.session.record.posix
       ? posixTargetOf({ vfs, share: source.share, path: targetPath, permissions }, source, target, replace)
       : targetOf(vfs, source, targetPath, target, replace));
-    const leaves = source.fileId !== "" && !source.symlink && parentOf(targetPath) !== parentOf(source.path);
+    const leaves = source.fileId !== "" && !source.special && parentOf(targetPath) !== parentOf(source.path);
     return {
       vfs,
       descriptor: leaves ? await aclsIn(permissions)?.attributeIfInherited(source) : null,

@@ -9,9 +9,10 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { isInSnapshot } from "../../wire/paths.js";
 import type { Resolved, Wanted } from "../resolve.js";
+import { isSpecial } from "../../vfs/special-files.js";
 import type { NodeCore } from "../core.js";
 import { type Call, needFeature } from "./call.js";
-import { isSymlink, labelsOfNew } from "./posix-change.js";
+import { hasNoContent, labelsOfNew } from "./posix-change.js";
 import { useOf } from "./rights.js";
 
 const { CREATE, OPEN, OPEN_IF, OVERWRITE, OVERWRITE_IF, SUPERSEDE } = v1.Disposition;
@@ -51,7 +52,7 @@ function accessNeeded(request: v1.IOpenRequest): number {
 export function checkDisposition({ path, link, stat }: Resolved, request: v1.IOpenRequest): void {
   const { deleteOnClose, fileAttributes, sparesMarked } = request;
   if (isInSnapshot(path) && (deleteOnClose || replacesContent(request))) throw writeProtected(path);
-  if (stat?.posix?.symlink && request.disposition !== CREATE) throw isSymlink(path);
+  if (isSpecial(stat) && request.disposition !== CREATE) throw hasNoContent(path);
   if (link !== undefined && deleteOnClose)
     throw new HoldfastError(
       ErrorCode.ACCESS_DENIED,

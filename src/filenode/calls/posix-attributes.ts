@@ -2,6 +2,7 @@
 import { access } from "../../wire/access.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
+import { isSpecial } from "../../vfs/special-files.js";
 import type { NodeCore } from "../core.js";
 import { fileInfo } from "../files/handles.js";
 import { atPath, locate, type Located, mustLocate } from "../files/locate.js";
@@ -11,7 +12,7 @@ import { blockAllWrites, withWriteBarrier } from "./barrier.js";
 import { type Call, handleOf, needPosix, onHandle, position, type Reply } from "./call.js";
 import { effectOnce, type EffectRequest, untilNotOvertaken } from "./effect.js";
 import { checkTime, missing } from "./info.js";
-import { encodedChange, labelsIn, isSymlink } from "./posix-change.js";
+import { encodedChange, hasNoContent, labelsIn } from "./posix-change.js";
 import { isReadOnlyFor } from "./modes.js";
 import { entryOf } from "../permissions.js";
 import { msOf } from "../effects/attributes.js";
@@ -122,7 +123,7 @@ function apply(
     };
     if (size === null) await effectOnce(core, call, { ...effect, kind: v1.EffectKind.EFFECT_SET_ATTRIBUTES });
     else if (directory) throw new HoldfastError(ErrorCode.FILE_IS_A_DIRECTORY, `${path}: it is a directory`);
-    else if (stat.posix?.symlink) throw isSymlink(path);
+    else if (isSpecial(stat)) throw hasNoContent(path);
     else await truncate(core, call, { ...effect, kind: v1.EffectKind.EFFECT_TRUNCATE, length: size }, find);
     // It is done, whatever has become of the file since.
     const record = handle?.record ?? { share, path, fileId };

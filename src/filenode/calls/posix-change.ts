@@ -42,6 +42,6 @@ export function labelsOfNew(
   return session.record.posix && posix ? { posixAttributes: encodedChange(core, { posix }) } : {};
 }
 
-export function isSymlink(path: string): HoldfastError {
-  return new HoldfastError(ErrorCode.INVALID_PARAMETER, `${path}: it is a symbolic link`);
+export function hasNoContent(path: string): HoldfastError {
+  return new HoldfastError(ErrorCode.INVALID_PARAMETER, `${path}: it is a symbolic link, FIFO or socket`);
 }

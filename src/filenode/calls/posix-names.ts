@@ -1,4 +1,5 @@
 /** The calls on names that only POSIX sessions have (semantics.md P6 to P9). */
+import type { SpecialType } from "../../vfs/api.js";
 import { asPosix } from "../../vfs/as-posix.js";
 import { collision } from "../../vfs/names.js";
 import { access } from "../../wire/access.js";
@@ -11,10 +12,10 @@ import { indexedPath } from "../files/directory-index.js";
 import { staleFileId } from "../files/expected.js";
 import { locate, pathsDuring } from "../files/locate.js";
 import { closeDirectories, resolve, resolveShare } from "../resolve.js";
-import { type Call, needPosix, type Reply } from "./call.js";
+import { type Call, needFeature, needPosix, type Reply } from "./call.js";
 import { byPath } from "./names.js";
+import { labelsOfNew } from "./posix-change.js";
 
-/** A link has no labels. */
 export function symlinkCall(core: NodeCore, call: Call, request: v1.ISymlinkRequest): Promise<Reply> {
   needPosix(call.session, "symlink");
   const description = Buffer.from(request.target ?? "");
@@ -26,6 +27,23 @@ export function symlinkCall(core: NodeCore, call: Call, request: v1.ISymlinkRequ
       `the target of the link is longer than ${limits.pathBytesMax - 1} bytes`,
       { errno: "ENAMETOOLONG" },
     );
+  return createSpecial(core, call, request, v1.EffectKind.EFFECT_SYMLINK, description);
+}
+
+export function mknodCall(core: NodeCore, call: Call, request: v1.IMknodRequest): Promise<Reply> {
+  needPosix(call.session, "mknod");
+  needFeature(core, "specialFiles", "FIFOs and sockets");
+  const type: SpecialType = request.socket ? "socket" : "fifo";
+  return createSpecial(core, call, request, v1.EffectKind.EFFECT_MKNOD, Buffer.from(type));
+}
+
+function createSpecial(
+  core: NodeCore,
+  call: Call,
+  request: v1.ISymlinkRequest | v1.IMknodRequest,
+  kind: v1.EffectKind,
+  description: Uint8Array,
+): Promise<Reply> {
   return byPath(
     core,
     call,
@@ -33,7 +51,8 @@ export function symlinkCall(core: NodeCore, call: Call, request: v1.ISymlinkRequ
     { use: "write", access: 0, creates: "file" },
     async ({ share, path, stat }) => {
       if (stat !== null && !call.replay) throw collision(path);
-      return { kind: v1.EffectKind.EFFECT_SYMLINK, share, path, fileId: stat?.fileId ?? "", description };
+      const labels = core.has("specialFiles") ? labelsOfNew(core, call, request) : {};
+      return { kind, share, path, fileId: stat?.fileId ?? "", description, ...labels };
     },
   );
 }

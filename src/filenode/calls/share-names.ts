@@ -17,6 +17,7 @@ const NAMING = [
   "resolve",
   "link",
   "symlink",
+  "mknod",
   "setAttributes",
   "locate",
   "testLock",

@@ -96,6 +96,7 @@ const POLICY: { readonly [O in keyof Operations]: (core: NodeCore, subject: Oper
     if (kind === EFFECT_RENAME) return parentOf(targetPath ?? "") === EFFECTS_DIRECTORY ? "await" : "defer";
     return kind === EFFECT_DELETE ||
       kind === v1.EffectKind.EFFECT_SYMLINK ||
+      kind === v1.EffectKind.EFFECT_MKNOD ||
       (kind === EFFECT_MKDIR && !description)
       ? "defer"
       : "await";

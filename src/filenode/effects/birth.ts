@@ -2,6 +2,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { Vfs, VfsStat } from "../../vfs/api.js";
 import { baseName, parentOf, RESERVED_PREFIX } from "../../vfs/paths.js";
 import { effectName, ensureEffectsDirectory, removeIfThere, statIfThere, unless } from "../../vfs/names.js";
+import { isSpecial } from "../../vfs/special-files.js";
 
 /** The temporary name for what will be at `path`: beside it, hidden from clients and reserved. */
 export function birthplace(path: string, own: string): string {
@@ -62,8 +63,25 @@ export async function unlinkName(vfs: Vfs, path: string, stat: VfsStat, effectId
   await vfs.unlink(stat.openHere ? await move().catch(stay) : path);
 }
 
+/** True if an owner record may be kept for this name alone. */
+export function isLastSpecialName(stat: VfsStat): boolean {
+  return stat.linkCount === 1 && (isSpecial(stat) || stat.link !== undefined);
+}
+
+/**
+ * For a hidden name that is about to go. Afterwards it would be too late: the inode number may be that of a new file at once. A record
+ * that stays only wastes space.
+ */
+export async function dropOwnerRecord(vfs: Vfs, path: string, stat: VfsStat): Promise<void> {
+  if (isLastSpecialName(stat))
+    await vfs.setAttributes(path, { labels: {}, resetsLabels: true }).catch(() => undefined);
+}
+
 /** Removes the name that an operation has beside `path`, if it is there. No sweep goes there. */
 export async function removeBeside(vfs: Vfs, path: string, own: string): Promise<void> {
   const beside = birthplace(path, own);
-  if ((await statIfThere(vfs, beside)) !== null) await removeIfThere(vfs, beside);
+  const stat = await statIfThere(vfs, beside);
+  if (stat === null) return;
+  await dropOwnerRecord(vfs, beside, stat);
+  await removeIfThere(vfs, beside);
 }

@@ -5,10 +5,11 @@ import type { NodeCore } from "../core.js";
 import { entryInfo } from "../files/handles.js";
 import { type EffectOutcome, outcomeClassOf } from "./outcome.js";
 
-const { EFFECT_MKDIR, EFFECT_SYMLINK } = v1.EffectKind;
+const { EFFECT_MKDIR, EFFECT_SYMLINK, EFFECT_MKNOD } = v1.EffectKind;
+const DESCRIBED: ReadonlySet<v1.EffectKind> = new Set([EFFECT_MKDIR, EFFECT_SYMLINK, EFFECT_MKNOD]);
 
 /**
- * A POSIX client knows files by their ids, and a new directory or symbolic link has no handle that could tell its id later. So it is
+ * A POSIX client knows files by their ids, and a new directory or special file has no handle that could tell its id later. So it is
  * described and indexed while the intent still keeps others from renaming or removing it.
  */
 export async function withCreated(
@@ -17,8 +18,7 @@ export async function withCreated(
   gated: Vfs,
   outcome: EffectOutcome,
 ): Promise<EffectOutcome> {
-  if (!posix || !path || (kind !== EFFECT_MKDIR && kind !== EFFECT_SYMLINK) || !core.has("describedOutcomes"))
-    return outcome;
+  if (!posix || !path || !DESCRIBED.has(kind ?? 0) || !core.has("describedOutcomes")) return outcome;
   const vfs = asPosix(gated);
   try {
     const stat = await vfs.stat(path);

@@ -66,11 +66,12 @@ export async function createInPlace(vfs: Vfs, effect: Effect, how: EffectRun): P
   );
 }
 
-async function setOrUndo(
+/** Gives a new name its attributes, or removes it again if it has no content. */
+export async function setOrUndo(
   vfs: Vfs,
   effect: Effect,
   attributes: VfsAttributes,
-  stat: VfsStat,
+  stat: Pick<VfsStat, "directory" | "size">,
   inherited: boolean,
 ): Promise<void> {
   try {

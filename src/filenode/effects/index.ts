@@ -10,7 +10,7 @@ import { appendData, resolveAppend } from "./append.js";
 import { createFile } from "./create.js";
 import { canBeInPlace, createInPlace } from "./in-place.js";
 import { removeOpen, replaceOpen } from "./keep-open.js";
-import { createSymlink, setPosixAttributes } from "./posix.js";
+import { createSpecial, setPosixAttributes } from "./posix.js";
 import { makeDirectory } from "./make-directory.js";
 import { continueOnCopy } from "./fence.js";
 import { effectName, effectOfName, removeTemporary, stagedName } from "../../vfs/names.js";
@@ -211,7 +211,8 @@ function act(
       if (!effect.keepsOpen) return renameNamed(vfs, effect, how);
       return replaceOpen(vfs, effect, how !== "resolve", () => renameNamed(vfs, effect, how));
     case v1.EffectKind.EFFECT_SYMLINK:
-      return createSymlink(vfs, effect, how);
+    case v1.EffectKind.EFFECT_MKNOD:
+      return createSpecial(vfs, effect, how);
     case v1.EffectKind.EFFECT_LINK:
       return linkNamed(vfs, effect);
     case v1.EffectKind.EFFECT_TRUNCATE:

@@ -1,25 +1,30 @@
-/** The effects that only POSIX sessions have: symbolic links, and labels (semantics.md P5, P6). */
-import type { Vfs, VfsAttributes } from "../../vfs/api.js";
-import { makeSymlink, readLink } from "../../vfs/directory.js";
+/** The effects that only POSIX sessions have: special files, and POSIX attributes (semantics.md P5, P6). */
+import type { SpecialType, Vfs, VfsAttributes } from "../../vfs/api.js";
+import { makeSymlink, mknod, readLink } from "../../vfs/directory.js";
 import { collision, expectIdentity, OPEN_FILE_REPLACED } from "../../vfs/names.js";
 import { v1 } from "../../wire/index.js";
 import { parentOf } from "../../wire/paths.js";
 import { crashPoint } from "../crash-points.js";
 import { labelsOf, timesOf } from "./attributes.js";
+import { setOrUndo } from "./in-place.js";
 import { type Effect, type EffectOutcome, type EffectRun, orOutcomeUnknown } from "./outcome.js";
 import { truncateFile } from "./replace.js";
 
-/** In place, like a create: a new owner takes a link with this text for the work of the old one. */
-export async function createSymlink(vfs: Vfs, effect: Effect, how: EffectRun): Promise<EffectOutcome> {
+/** In place, like a create: a new owner takes what has this type and text for the work of the old one. */
+export async function createSpecial(vfs: Vfs, effect: Effect, how: EffectRun): Promise<EffectOutcome> {
   const { path } = effect;
-  const target = Buffer.from(effect.description).toString();
+  const text = Buffer.from(effect.description).toString();
+  const type = effect.kind === v1.EffectKind.EFFECT_SYMLINK ? "symlink" : (text as SpecialType);
   const found = how === "resolve" ? await vfs.stat(path, { bare: true }) : null;
-  if (found === null) await makeSymlink(vfs, path, target);
-  else if (!found.posix?.symlink || (await readLink(vfs, path)) !== target) throw collision(path);
+  if (found === null) await (type === "symlink" ? makeSymlink(vfs, path, text) : mknod(vfs, path, type));
+  else if (!found.posix?.[type] || (type === "symlink" && (await readLink(vfs, path)) !== text))
+    throw collision(path);
   crashPoint("symlink.made");
+  const attributes = { labels: labelsOf(effect).labels ?? {}, resetsLabels: true };
+  await setOrUndo(vfs, effect, attributes, { directory: false, size: 0 }, found !== null);
   await orOutcomeUnknown(effect, () => vfs.syncDirectory(parentOf(path)));
   crashPoint("symlink.synced");
-  return { fileId: "", size: effect.description.length, directory: false };
+  return { fileId: "", size: type === "symlink" ? effect.description.length : 0, directory: false };
 }
 
 /** Labels come first, since they may be rejected and a truncation cannot be undone. Times come last, since it changes them. */

@@ -3,7 +3,7 @@ import type { Vfs, VfsStat } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
 import { EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
 import { unindex } from "../files/directory-index.js";
-import { birthplace, graveOf, removeBeside, unlinkName } from "./birth.js";
+import { birthplace, dropOwnerRecord, graveOf, removeBeside, unlinkName } from "./birth.js";
 import { ensureEffectsDirectory, removeEmptyDirectory, removeIfThere, unless } from "../../vfs/names.js";
 import type { Effect, EffectOutcome, EffectRun } from "./outcome.js";
 
@@ -40,6 +40,7 @@ async function deleteFile(vfs: Vfs, effect: Effect): Promise<void> {
   crashPoint("delete.moved");
   const moved = await vfs.stat(beside, { bare: true });
   if (moved === null) return;
+  if (isMeant(effect, moved)) await dropOwnerRecord(vfs, beside, moved);
   // Another file gets its name back. If the name has been taken again, the file is kept for the operator.
   if (
     isMeant(effect, moved) ||

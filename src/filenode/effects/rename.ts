@@ -4,7 +4,7 @@ import { crashPoint } from "../crash-points.js";
 import { EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
 import type { OwnedStat } from "../../vfs/permissions.js";
 import { reindex, unindex } from "../files/directory-index.js";
-import { birthplace, graveOf, removeBeside, unlinkName } from "./birth.js";
+import { birthplace, graveOf, isLastSpecialName, removeBeside, unlinkName } from "./birth.js";
 import { collision, effectName, ensureEffectsDirectory, removeIfThere, unless } from "../../vfs/names.js";
 import { type Effect, type EffectOutcome, type EffectRun, outcomeClassOf } from "./outcome.js";
 import { sameEntry } from "./same-entry.js";
@@ -49,6 +49,7 @@ export async function renameNamed(vfs: Vfs, effect: Effect, how: EffectRun): Pro
 
 async function moveTo(vfs: Vfs, effect: Effect, source: OwnedStat, target: VfsStat | null): Promise<void> {
   if (target !== null && !effect.replace) throw collision(effect.targetPath);
+  if (target !== null && isLastSpecialName(target)) return replaceSpecial(vfs, effect);
   // In a sticky directory a link to the file of another user could be made, and neither name be removed again.
   if (source.directory || effect.replace || source.foreign) {
     await vfs.rename(effect.path, effect.targetPath);
@@ -72,6 +73,19 @@ async function moveTo(vfs: Vfs, effect: Effect, source: OwnedStat, target: VfsSt
   await vfs.syncDirectory(parentOf(effect.targetPath));
   crashPoint("rename.linked-synced");
   await unlinkName(vfs, effect.path, source, effect.id);
+}
+
+/** A hidden name keeps the inode of the replaced file until its owner record is gone. The rename does not depend on that name. */
+async function replaceSpecial(vfs: Vfs, { id, path, targetPath }: Effect): Promise<void> {
+  await vfs.link(targetPath, birthplace(targetPath, graveOf(id))).catch((error: unknown) => {
+    if (outcomeClassOf(error) !== "recorded") throw error;
+  });
+  try {
+    await vfs.rename(path, targetPath);
+    crashPoint("rename.renamed");
+  } finally {
+    await removeBeside(vfs, targetPath, graveOf(id));
+  }
 }
 
 /**

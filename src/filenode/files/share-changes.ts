@@ -12,6 +12,7 @@ const ACTIONS = new Map<v1.EffectKind, ShareChange["action"]>([
   [v1.EffectKind.EFFECT_MKDIR, "added"],
   [v1.EffectKind.EFFECT_LINK, "added"],
   [v1.EffectKind.EFFECT_SYMLINK, "added"],
+  [v1.EffectKind.EFFECT_MKNOD, "added"],
   [v1.EffectKind.EFFECT_DELETE, "removed"],
   [v1.EffectKind.EFFECT_RENAME, "renamed"],
   [v1.EffectKind.EFFECT_OVERWRITE, "modified"],

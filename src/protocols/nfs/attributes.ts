@@ -108,6 +108,8 @@ export interface Described {
 }
 
 export function typeOf({ directory, posix }: v1.IFileInfo): number {
+  if (posix?.fifo) return FileType.NF4FIFO;
+  if (posix?.socket) return FileType.NF4SOCK;
   return posix?.symlink ? FileType.NF4LNK : directory ? FileType.NF4DIR : FileType.NF4REG;
 }
 

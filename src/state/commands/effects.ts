@@ -31,7 +31,8 @@ export function beginEffect(tx: Tx, command: Decoded<v1.IBeginEffect>): v1.IComm
   if (given.kind === v1.EffectKind.EFFECT_HOLD) return beginHold(tx, command);
   const known =
     (given.kind !== v1.EffectKind.EFFECT_PUT || tx.has("puts")) &&
-    (given.kind !== v1.EffectKind.EFFECT_SYMLINK || tx.has("posix"));
+    (given.kind !== v1.EffectKind.EFFECT_SYMLINK || tx.has("posix")) &&
+    (given.kind !== v1.EffectKind.EFFECT_MKNOD || tx.has("specialFiles"));
   if (v1.EffectKind[given.kind] === undefined || !known)
     return fail(ErrorCode.INVALID_ARGUMENT, `effect kind ${given.kind} is unknown`);
   const id = idOf(given.handleId);

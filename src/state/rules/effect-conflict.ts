@@ -25,6 +25,7 @@ const REACH: Record<v1.EffectKind, EffectReach> = {
   [v1.EffectKind.EFFECT_APPEND]: DATA,
   [v1.EffectKind.EFFECT_MKDIR]: NAME,
   [v1.EffectKind.EFFECT_SYMLINK]: NAME,
+  [v1.EffectKind.EFFECT_MKNOD]: NAME,
   [v1.EffectKind.EFFECT_SET_ATTRIBUTES]: DATA,
   [v1.EffectKind.EFFECT_FENCE]: NAME,
   [v1.EffectKind.EFFECT_PUT]: NAME,
@@ -55,6 +56,7 @@ export function newNameOf({ kind, path, targetPath, fileId }: v1.IEffectRecord):
     case v1.EffectKind.EFFECT_CREATE:
     case v1.EffectKind.EFFECT_MKDIR:
     case v1.EffectKind.EFFECT_SYMLINK:
+    case v1.EffectKind.EFFECT_MKNOD:
     case v1.EffectKind.EFFECT_PUT:
       return fileId ? "" : (path ?? "");
     default:

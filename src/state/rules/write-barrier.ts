@@ -20,6 +20,7 @@ const BARRIERS: Record<v1.EffectKind, BarrierRule> = {
   [v1.EffectKind.EFFECT_APPEND]: (effect) => effect.offset ?? 0,
   [v1.EffectKind.EFFECT_MKDIR]: null,
   [v1.EffectKind.EFFECT_SYMLINK]: null,
+  [v1.EffectKind.EFFECT_MKNOD]: null,
   [v1.EffectKind.EFFECT_SET_ATTRIBUTES]: null,
   [v1.EffectKind.EFFECT_FENCE]: null,
   // The file may have to go on with the new content: all that is written meanwhile would be lost in it.

@@ -17,6 +17,7 @@ const KINDS: ReadonlySet<v1.EffectKind> = new Set([
   EFFECT_CREATE,
   EFFECT_MKDIR,
   v1.EffectKind.EFFECT_SYMLINK,
+  v1.EffectKind.EFFECT_MKNOD,
   EFFECT_RENAME,
   EFFECT_DELETE,
 ]);

@@ -76,6 +76,7 @@ const RULES: Record<v1.EffectKind, Rule> = {
   [v1.EffectKind.EFFECT_APPEND]: mayChangeData,
   [v1.EffectKind.EFFECT_MKDIR]: mayMakeName,
   [v1.EffectKind.EFFECT_SYMLINK]: mayMakeName,
+  [v1.EffectKind.EFFECT_MKNOD]: mayMakeName,
   [v1.EffectKind.EFFECT_SET_ATTRIBUTES]: mayChangeAttributes,
   [v1.EffectKind.EFFECT_FENCE]: mayFence,
   [v1.EffectKind.EFFECT_PUT]: mayPut,

@@ -33,6 +33,7 @@ const FINISHERS: Record<v1.EffectKind, Finisher> = {
   [v1.EffectKind.EFFECT_APPEND]: finishAppend,
   [v1.EffectKind.EFFECT_MKDIR]: finishName,
   [v1.EffectKind.EFFECT_SYMLINK]: finishName,
+  [v1.EffectKind.EFFECT_MKNOD]: finishName,
   [v1.EffectKind.EFFECT_SET_ATTRIBUTES]: finishChange,
   [v1.EffectKind.EFFECT_FENCE]: finishFence,
   [v1.EffectKind.EFFECT_PUT]: finishPut,

@@ -89,6 +89,8 @@ export function effectIdentity(command: Decoded<v1.IBeginEffect>): Uint8Array {
   const effect = orEmpty(command.effect, v1.EffectRecord);
   // Of a handle it is its lease's; absent it takes no byte, as before there was one.
   const named = !effect.handleId.length && effect.parentKey.length;
+  // A symbolic link gets none below cluster version 11, and its retry may come after the upgrade.
+  const hasAttributes = effect.posixAttributes.length && effect.kind !== v1.EffectKind.EFFECT_SYMLINK;
   return v1.EffectRecord.encode({
     kind: effect.kind,
     handleId: effect.handleId,
@@ -102,7 +104,7 @@ export function effectIdentity(command: Decoded<v1.IBeginEffect>): Uint8Array {
     key: effect.key,
     attributes: effect.attributes,
     request: command.request ?? null,
-    ...(effect.posixAttributes.length ? { posixAttributes: effect.posixAttributes } : {}),
+    ...(hasAttributes ? { posixAttributes: effect.posixAttributes } : {}),
     ...(named ? { parentKey: effect.parentKey } : {}),
   }).finish();
 }

@@ -98,6 +98,7 @@ export function processVfs(
     rename: (from, to) => change("rename", to, () => inner.rename(from, to)),
     unlink: (path) => change("unlink", path, () => inner.unlink(path)),
     symlink: (path, target) => change("symlink", path, () => inner.symlink(path, target)),
+    mknod: (path, type) => change("mknod", path, () => inner.mknod(path, type)),
     // It takes no time, so that it draws no number in runs without POSIX clients.
     readLink: (path) => inner.readLink(path),
     makeDirectory: (path) => change("makeDirectory", path, () => inner.makeDirectory(path)),

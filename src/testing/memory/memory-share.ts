@@ -1,5 +1,5 @@
 import type { Random } from "../../runtime/api.js";
-import type { PosixLabels } from "../../vfs/api.js";
+import type { PosixLabels, SpecialType } from "../../vfs/api.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 
 const FILE_BYTES_MAX = 2 ** 32;
@@ -29,6 +29,7 @@ export interface MemoryInode {
   labels?: PosixLabels;
   /** Of a symbolic link. */
   target?: string;
+  special?: SpecialType;
 }
 
 /** One change of content that no sync has covered. */

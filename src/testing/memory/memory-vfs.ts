@@ -2,6 +2,7 @@ import type {
   ByteRange,
   ListOptions,
   PosixLabels,
+  SpecialType,
   Vfs,
   VfsAttributes,
   VfsFile,
@@ -127,6 +128,12 @@ export class MemoryVfs implements Vfs {
     });
   }
 
+  mknod(path: string, special: SpecialType): Promise<void> {
+    return this.run("create", path, () =>
+      this.addName(path, Object.assign(this.share.newInode(false), { special, mode: 0o600 })),
+    );
+  }
+
   readLink(path: string): Promise<string> {
     return this.run("stat", path, () => {
       const { target } = this.must(path);
@@ -151,7 +158,8 @@ export class MemoryVfs implements Vfs {
     return this.run("setAttributes", path, () => {
       const inode = this.must(path);
       this.share.touch(inode);
-      if (attributes.labels !== undefined && inode.target === undefined) label(inode, attributes.labels);
+      if (attributes.resetsLabels) inode.labels = {};
+      if (attributes.labels !== undefined) label(inode, attributes.labels);
       if (attributes.accessedMs !== undefined) inode.accessedMs = attributes.accessedMs;
       if (attributes.readOnly !== undefined) inode.readOnly = attributes.readOnly;
       if (attributes.descriptor !== undefined) inode.descriptor = attributes.descriptor.slice();
@@ -209,7 +217,7 @@ export class MemoryVfs implements Vfs {
 
   async unlisted(path: string): Promise<readonly string[]> {
     const links = [...(this.find(path)?.names ?? [])].filter(([, inode]) => !isShown(inode));
-    return links.map(([name]) => `the link ${JSON.stringify(name)}`);
+    return links.map(([name, { special }]) => `the ${special ?? "link"} ${JSON.stringify(name)}`);
   }
 
   statAll(
@@ -349,11 +357,12 @@ function checkReplace(inode: MemoryInode, target: MemoryInode, to: string): void
     throw new HoldfastError(ErrorCode.DIRECTORY_NOT_EMPTY, `rename to ${to}: it is not empty`);
 }
 
-function isShown({ target }: MemoryInode, options?: ListOptions): boolean {
-  return target === undefined || !!options?.posix;
+function isShown({ target, special }: MemoryInode, options?: ListOptions): boolean {
+  return (target ?? special) === undefined || !!options?.posix;
 }
 
-function label(inode: MemoryInode, { mode, uid, gid }: PosixLabels): void {
+function label(inode: MemoryInode, { mode: asked, uid, gid }: PosixLabels): void {
+  const mode = inode.target === undefined ? asked : undefined;
   const before = inode.labels;
   inode.labels = { mode: mode ?? before?.mode, uid: uid ?? before?.uid, gid: gid ?? before?.gid };
   if (mode === undefined) return;
@@ -374,6 +383,8 @@ function statOf(inode: MemoryInode, options?: ListOptions): VfsStat {
     accessedTicks: 0,
     usedBytes: inode.data.length,
     symlink: inode.target !== undefined,
+    fifo: inode.special === "fifo",
+    socket: inode.special === "socket",
   };
   return { ...stat, posix };
 }

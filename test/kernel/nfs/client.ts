@@ -66,7 +66,6 @@ export async function assertPosixCases(guest: Guest, steps = repeats(300, 10_000
   const printed = await guest.must(["python3", "-", ...POINTS], { env, input, timeoutMs: Infinity });
   const results = Object.entries(JSON.parse(printed) as Record<string, string>);
   assert.deepEqual(Object.fromEntries(results.filter(([, result]) => result !== "ok")), {
-    fifo: "EPERM",
     name_that_is_not_utf8: "EINVAL",
   });
   assert.equal(results.length, 21);

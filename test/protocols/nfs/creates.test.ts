@@ -9,7 +9,12 @@ const share = "demo";
 
 describe("NFS: a repeated CREATE", () => {
   const at = useNfs();
-  const CREATES = { mkdir: [ops.mkdir("new"), 2], symlink: [ops.symlink("new", "target"), 5] } as const;
+  const CREATES = {
+    mkdir: [ops.mkdir("new"), 2],
+    symlink: [ops.symlink("new", "target"), 5],
+    socket: [ops.mknod("new", 6), 6],
+    FIFO: [ops.mknod("new", 7), 7],
+  } as const;
 
   /** As Linux sends it. `meanwhile` runs at the next node before the request is repeated there. */
   async function repeated(create: ops.Operation, meanwhile: () => Promise<unknown>) {

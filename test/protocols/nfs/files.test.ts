@@ -198,7 +198,7 @@ describe("files over NFS", () => {
       [a.root, ops.lookup(".holdfast"), "INVAL"],
       [a.root, ops.lookup("n".repeat(255)), "NOENT"],
       [a.root, ops.lookup("n".repeat(256)), "NAMETOOLONG"],
-      [a.root, ops.op("CREATE", (to) => to.u32(7)), "PERM"],
+      [a.root, ops.op("CREATE", (to) => to.u32(4)), "PERM"],
       [a.root, ops.readdir(1n), "BAD_COOKIE"],
       [a.root, ops.readdir(0n, 40), "TOOSMALL"],
     ];

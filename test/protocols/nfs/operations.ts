@@ -177,6 +177,8 @@ export const mkdir = (name: string, wanted: Settings = { mode: 0o755 }) =>
   op("CREATE", (to) => settings(to.u32(2).string(name), wanted), created);
 export const symlink = (name: string, target: string) =>
   op("CREATE", (to) => settings(to.u32(5).string(target).string(name), {}), created);
+export const mknod = (name: string, type: number, wanted: Settings = { mode: 0o640 }) =>
+  op("CREATE", (to) => settings(to.u32(type).string(name), wanted), created);
 export const remove = (name: string) => op("REMOVE", (to) => to.string(name), changeInfo);
 export const link = (name: string) => op("LINK", (to) => to.string(name), changeInfo);
 export const rename = (name: string, newName: string) =>

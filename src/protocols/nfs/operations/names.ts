@@ -62,20 +62,12 @@ export async function writeChangeInfo(
 export const create: Operation = async (compound, args, result) => {
   const directory = compound.shareFile("ROFS");
   const type = args.u32();
-  // What mknod(2) gives for a type that the file system does not have.
-  if (type !== FileType.NF4DIR && type !== FileType.NF4LNK) throw new NfsError("PERM");
-  const target = type === FileType.NF4LNK ? readTarget(args) : null;
+  const requestFor = readCreateType(type, args);
   const name = readName(args);
   const settings = readSettings(args, compound.server.runtime.clock.wallMs());
-  const posix = await labelsOf(compound, directory, settings, target === null);
+  const posix = await labelsOf(compound, directory, settings, type === FileType.NF4DIR);
   const { done } = await compound.change(directory, (send) =>
-    atEntry(compound, directory, name, (at, expected) =>
-      send(
-        target === null
-          ? { makeDirectory: { ...at, posix }, expected }
-          : { symlink: { ...at, target, posix }, expected },
-      ),
-    ),
+    atEntry(compound, directory, name, (at, expected) => send({ ...requestFor({ ...at, posix }), expected })),
   );
   const [file] = await Promise.all([
     // Another client may have renamed or removed it by now.
@@ -85,6 +77,27 @@ export const create: Operation = async (compound, args, result) => {
   compound.current = { file };
   writeBitmap(result, bitsAtCreate(settings));
 };
+
+/** The rest of createtype4. Returns the request that makes an entry of that type. */
+function readCreateType(
+  type: number,
+  args: XdrReader,
+): (entry: Pick<v1.IMknodRequest, "share" | "path" | "posix">) => v1.IFileRequest {
+  switch (type) {
+    case FileType.NF4DIR:
+      return (entry) => ({ makeDirectory: entry });
+    case FileType.NF4LNK: {
+      const target = readTarget(args);
+      return (entry) => ({ symlink: { ...entry, target } });
+    }
+    case FileType.NF4FIFO:
+    case FileType.NF4SOCK:
+      return (entry) => ({ mknod: { ...entry, socket: type === FileType.NF4SOCK } });
+    default:
+      // What mknod(2) gives for a type that the file system does not have.
+      throw new NfsError("PERM");
+  }
+}
 
 function readTarget(args: XdrReader): string {
   const target = args.utf8();

@@ -155,7 +155,9 @@ async function openOnce(
     if (!(thrown instanceof HoldfastError) || NO_MATTER_OF_TYPE.has(thrown.code)) throw thrown;
     const found =
       name === null ? infoOf(compound, current) : lookUp(compound, current, name).then(({ info }) => info);
-    throw (await found.catch(() => null))?.posix?.symlink ? new NfsError("SYMLINK") : thrown;
+    const posix = (await found.catch(() => null))?.posix;
+    if (posix?.fifo || posix?.socket) throw new NfsError("WRONG_TYPE");
+    throw posix?.symlink ? new NfsError("SYMLINK") : thrown;
   }
 }
 

@@ -63,4 +63,4 @@ export const LAST_OPCODE: ReadonlyMap<number, number> = new Map([
 ]);
 
 /** nfs_ftype4. */
-export const FileType = { NF4REG: 1, NF4DIR: 2, NF4LNK: 5 } as const;
+export const FileType = { NF4REG: 1, NF4DIR: 2, NF4LNK: 5, NF4SOCK: 6, NF4FIFO: 7 } as const;

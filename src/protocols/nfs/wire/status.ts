@@ -61,6 +61,7 @@ export const Status = {
   OP_NOT_IN_SESSION: 10071,
   CLIENTID_BUSY: 10074,
   NOT_ONLY_OP: 10081,
+  WRONG_TYPE: 10083,
 } as const;
 
 export type StatusName = keyof typeof Status;
