@@ -81,6 +81,7 @@ function generate(directory) {
     directory,
   ];
   run("pbjs", [...staticArgs, "-o", js, ...copies]);
+  writeFileSync(js, withoutBodies(readFileSync(js, "utf8")));
   run("pbts", ["-o", dts, js]);
   const declarations = readFileSync(dts, "utf8")
     // What they say of a field is its name once more.
@@ -92,6 +93,11 @@ function generate(directory) {
   run("pbjs", [...staticArgs, "--no-comments", "-o", js, ...copies]);
   writeFileSync(js, withoutIndentation(readFileSync(js, "utf8")));
   writeFileSync(dts, withoutIndentation(declarations));
+}
+
+/** pbts reads only the comments, and would spend most of the build on parsing the methods. */
+function withoutBodies(code) {
+  return code.replace(/^( +)([\w$.]+ = function\b.*\{)\n[^]*?^\1\};$/gm, "$1$2};");
 }
 
 function withoutIndentation(code) {
