@@ -1,8 +1,11 @@
 import { Presets, SingleBar } from "cli-progress";
 import { printable, size } from "../wire/format.js";
 
-/** A shorter transfer shows no bar. */
-const BYTES_MIN = 4 * 1024 * 1024;
+/** A total below `min` shows no bar. */
+const UNITS = {
+  bytes: { min: 4 * 1024 * 1024, text: size },
+  files: { min: 1000, text: String },
+};
 
 /** Where a bar is drawn, as `process.stderr` is. */
 export type ProgressStream = NodeJS.WritableStream & { readonly isTTY?: boolean };
@@ -11,6 +14,8 @@ export type ProgressStream = NodeJS.WritableStream & { readonly isTTY?: boolean 
 export interface ProgressOf {
   readonly name: string;
   readonly total: number | null;
+  /** Absent: bytes. */
+  readonly unit?: keyof typeof UNITS;
 }
 
 /**
@@ -19,30 +24,34 @@ export interface ProgressOf {
  */
 export class Progress {
   private readonly bar: SingleBar | null;
+  private readonly text: (count: number) => string;
 
-  constructor(stream: ProgressStream, { name, total }: ProgressOf) {
-    const shown =
-      stream.isTTY === true && process.env["TERM"] !== "dumb" && total !== null && total >= BYTES_MIN;
+  constructor(stream: ProgressStream, { name, total, unit = "bytes" }: ProgressOf) {
+    const { min, text } = UNITS[unit];
+    this.text = text;
+    const shown = stream.isTTY === true && process.env["TERM"] !== "dumb" && total !== null && total >= min;
     this.bar = shown
       ? new SingleBar(
           {
             stream,
             // Figures first: what a narrow terminal cuts off is the bar's end and the name.
-            format: `{percentage}%  {done} of ${size(total)}  {duration_formatted}  {bar}  ${plain(name)}`,
+            format: `{percentage}%  {done} of ${text(total)}  {duration_formatted}  {bar}  ${plain(name)}`,
             autopadding: true,
             clearOnComplete: true,
-            hideCursor: true,
+            // An interrupt ends an import at once, so that leaves the terminal as it is.
+            hideCursor: unit === "bytes",
+            linewrap: unit !== "bytes",
             barsize: 30,
           },
           Presets.shades_classic,
         )
       : null;
-    this.bar?.start(total ?? 0, 0, { done: size(0) });
+    this.bar?.start(total ?? 0, 0, { done: text(0) });
   }
 
-  /** So many bytes are through. */
-  at(bytes: number): void {
-    this.bar?.update(bytes, { done: size(bytes) });
+  /** So many are through. */
+  at(count: number): void {
+    this.bar?.update(count, { done: this.text(count) });
   }
 
   /** Takes the bar away and gives the terminal back as it was; again is nothing. */

@@ -62,6 +62,8 @@ export interface InodeMetadata {
   read(path: string): DosInfo;
   /** The same; throws where the storage fails. */
   readLater(path: string): Promise<DosInfo>;
+  /** The same of the file that is open under this name. */
+  readOpen(name: string): Promise<DosInfo>;
   /** Of the file that is open under this name; what `change` does not name stays. Storage without attributes goes on without. */
   change(name: string, change: Partial<DosInfo>): Promise<void>;
   /** The same for the read-only attribute of a file whose mode lets the node write. */
@@ -111,6 +113,7 @@ function metadataIn(system: ExtendedAttributes, readsSamba: boolean): InodeMetad
       }
     },
     readLater: (path) => readBy("getOwn", path).catch(orNone),
+    readOpen: (name) => readBy("get", name).catch(orNone),
     readDescriptor: async (path) =>
       (await readLarge(system, path, NTACL)) ?? (await readLarge(system, path, SAMBA_NTACL)),
     writeDescriptor: (name, value) => storeAttribute(system, name, NTACL, Buffer.from(value)),

@@ -13,7 +13,7 @@ import { storeAttribute, UNREADABLE } from "./metadata.js";
 import { withoutSetId } from "./ownership.js";
 import { allocatedBytes, floorOf, ticksOf } from "./posix-stat.js";
 
-const NAME = "user.holdfast.posix";
+export const LABELS = "user.holdfast.posix";
 const FIELDS = ["mode", "uid", "gid"] as const;
 const BYTES = 4 * FIELDS.length;
 /** As for chown(2). */
@@ -71,13 +71,13 @@ export function withPosix(stat: VfsStat, stats: BigIntStats, labels: PosixLabels
 
 /** Of the entry itself, without following a link. */
 export async function readLabels(system: ExtendedAttributes | null, name: string): Promise<PosixLabels> {
-  return decoded(await system?.getOwn(name, NAME, BYTES).catch(orNone));
+  return decodeLabels(await system?.getOwn(name, LABELS, BYTES).catch(orNone));
 }
 
 /** The same for a worker thread; none if they cannot be read. */
 export function readLabelsSync(system: ExtendedAttributes | null, name: string): PosixLabels {
   try {
-    return decoded(system?.getOwnSync(name, NAME, BYTES));
+    return decodeLabels(system?.getOwnSync(name, LABELS, BYTES));
   } catch {
     return {};
   }
@@ -106,12 +106,12 @@ export async function setLabels(
     uid: Number(stats.uid),
     gid: Number(stats.gid),
   };
-  const before = decoded(await system?.get(name, NAME, BYTES).catch(orNone));
+  const before = decodeLabels(await system?.get(name, LABELS, BYTES).catch(orNone));
   const after = { ...before };
   for (const field of FIELDS)
     if (wanted[field] !== undefined)
       after[field] = wanted[field] === unlabelled[field] ? undefined : wanted[field];
-  const isKept = encoded(after).equals(encoded(before)) || (await store(system, name, after));
+  const isKept = encodeLabels(after).equals(encodeLabels(before)) || (await store(system, name, after));
   if (!isKept && needsOwner && (after.uid ?? after.gid) !== undefined)
     throw new HoldfastError(
       ErrorCode.NOT_SUPPORTED,
@@ -124,7 +124,7 @@ export async function setLabels(
 async function store(system: ExtendedAttributes | null, name: string, labels: PosixLabels): Promise<boolean> {
   if (system === null) return false;
   try {
-    await storeAttribute(system, name, NAME, encoded(labels));
+    await storeAttribute(system, name, LABELS, encodeLabels(labels));
     return true;
   } catch (error) {
     if (isUnsupported(error)) return false;
@@ -147,7 +147,7 @@ function orNone(error: unknown): null {
   throw error;
 }
 
-function decoded(value: Buffer | null | undefined): PosixLabels {
+export function decodeLabels(value: Buffer | null | undefined): PosixLabels {
   if (value?.length !== BYTES) return {};
   const [mode, uid, gid] = FIELDS.map((_, i) => value.readUInt32LE(4 * i)).map((label) =>
     label === NO_LABEL ? undefined : label,
@@ -155,7 +155,7 @@ function decoded(value: Buffer | null | undefined): PosixLabels {
   return { mode: mode === undefined ? undefined : mode & 0o7777, uid, gid };
 }
 
-function encoded(labels: PosixLabels): Buffer {
+export function encodeLabels(labels: PosixLabels): Buffer {
   const value = Buffer.alloc(BYTES);
   FIELDS.forEach((field, i) => value.writeUInt32LE(labels[field] ?? NO_LABEL, 4 * i));
   return value;

@@ -1,17 +1,14 @@
 /** Finds out what each file of a share is to get, and gives it that. */
 import { chmodSync, chownSync, statSync } from "node:fs";
-import { isUtf8 } from "node:buffer";
-import { dirname } from "node:path";
 import { encodeNtacl } from "../../acl/ntacl.js";
 import { isWithin } from "../../runtime/is-within.js";
 import { type ExtendedAttributes, NTACL, SAMBA_NTACL } from "../../vfs/extended-attributes.js";
 import { NAME as DOS_INFO, type InodeMetadata } from "../../vfs/metadata.js";
-import { RESERVED_PREFIX } from "../../vfs/paths.js";
 import { errnoOf } from "../../wire/errno.js";
 import { HoldfastError } from "../../wire/errors.js";
-import { quoted } from "../../wire/shell.js";
 import { type Converter, OPEN_PLACE, type Place } from "./descriptors.js";
 import { dosInfoOf } from "./dos-attributes.js";
+import { NOT_UTF8, type Report, reportIfClosed, reportSkipped, type Severity } from "./findings.js";
 import {
   ACCESS_ACL,
   bitsFor,
@@ -25,10 +22,7 @@ import {
 import type { TakenShare } from "./shares.js";
 import { hasModule, isYes, optionOf } from "./smb-conf.js";
 import { storedAcl } from "./stored-acl.js";
-import { type Entry, naming, shown, walk } from "./walk.js";
-
-/** A note loses no file. A problem does, for some users. With an obstacle users would gain access, so nothing is changed. */
-export type Severity = "note" | "problem" | "obstacle";
+import { directoriesAbove, type Entry, hasUtf8Name, naming, shown, walk } from "./walk.js";
 
 export interface TreeParts {
   readonly share: TakenShare;
@@ -36,8 +30,7 @@ export interface TreeParts {
   readonly system: ExtendedAttributes;
   readonly metadata: InodeMetadata;
   readonly node: UnixUser;
-  /** May hear the same twice. */
-  readonly report: (severity: Severity, path: string, reason: string) => void;
+  readonly report: Report;
   /** Takes the record that restores a file. */
   readonly record: (text: string) => void;
 }
@@ -153,16 +146,13 @@ export class FileTree {
   private async placeOfRoot(): Promise<Place> {
     const { share, system, converter, node, report } = this.parts;
     const { root, top } = share.directory;
-    const above = (path: string): string[] => (path === "/" ? [] : [...above(dirname(path)), dirname(path)]);
     let { reach } = OPEN_PLACE;
-    for (const path of above(root)) {
+    for (const path of directoriesAbove(root)) {
       const directory = await naming(path, () =>
         readOwnership(system, path, statSync(path, { bigint: true })),
       );
       if (isWithin(top, path)) reach = converter.through(directory, reach);
-      const command = `setfacl -m ${quoted(`u:${node.name}:x`)} ${quoted(path)}`;
-      if ((bitsFor(node, directory) & 1) === 0)
-        report("problem", path, `the nodes' user cannot enter it, and so cannot serve the share: ${command}`);
+      reportIfClosed(report, path, directory, node);
     }
     return { ...OPEN_PLACE, reach };
   }
@@ -177,8 +167,7 @@ export class FileTree {
       attribute: FOR_NOBODY,
       inside: { reach: new Set<string>(), sticky: null },
     };
-    if (!isUtf8(Buffer.from(entry.path.slice(entry.path.lastIndexOf("/")), "latin1")))
-      this.report("problem", entry.path, "its name is not UTF-8, so it is not served; convmv converts names");
+    if (!hasUtf8Name(entry)) this.report("problem", entry.path, NOT_UTF8);
     // The attribute alone proves nothing: Samba lets clients write `user.` attributes.
     if (ownership.uid === node.uid && (await system.get(entry.name, NTACL)) !== null)
       return { ...closed, origin: "done" };
@@ -258,24 +247,11 @@ export class FileTree {
     );
   }
 
-  private reportSkipped({ kind, path, stats }: Entry): void {
+  private reportSkipped(entry: Entry): void {
+    const { kind, path } = entry;
     if (kind === "link" && isYes(this.parts.share.parameters, "follow symlinks"))
       this.report("note", path, "a symbolic link, which only `followSymlinks` serves");
-    if (kind === "snapshots") this.report("note", path, "snapshots, which are left as they are");
-    if (kind === "reserved" && Number(stats.uid) !== this.parts.node.uid)
-      this.report("problem", path, `names that begin with ${RESERVED_PREFIX} are not served: rename it`);
-    if (kind === "volume")
-      this.report(
-        "problem",
-        path,
-        "another file system or subvolume, which is not served: mount it elsewhere, as a share of its own",
-      );
-    if (kind === "bind mount")
-      this.report(
-        "obstacle",
-        path,
-        "a bind mount, whose files would be served without their permissions: unmount it",
-      );
+    reportSkipped(this.parts.report, entry, this.parts.node);
   }
 
   private report(severity: Severity, path: string, reason: string): void {

@@ -2,9 +2,8 @@ import { appendFileSync, closeSync, fsyncSync, openSync } from "node:fs";
 import { resolve } from "node:path";
 import { isWithin } from "../../runtime/is-within.js";
 import { realPathOf } from "../../runtime/real-path.js";
-import { extendedAttributes } from "../../vfs/extended-attributes.js";
+import { type ExtendedAttributes, extendedAttributes } from "../../vfs/extended-attributes.js";
 import { inodeMetadata } from "../../vfs/metadata.js";
-import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { printable } from "../../wire/format.js";
 import { shareKey } from "../../wire/share-key.js";
 import { quoted } from "../../wire/shell.js";
@@ -13,7 +12,8 @@ import { printResponse } from "../document.js";
 import { EXIT } from "../exit-codes.js";
 import { gidsOf, readAccounts, type SambaAccounts } from "./accounts.js";
 import { Converter } from "./descriptors.js";
-import { FileTree, type Severity } from "./file-tree.js";
+import { FileTree } from "./file-tree.js";
+import { Findings } from "./findings.js";
 import { ACCESS_ACL, type UnixUser } from "./posix-acl.js";
 import { lookUp, run } from "./programs.js";
 import { parseMounts, type VolumeMount } from "./share-directory.js";
@@ -26,17 +26,10 @@ export interface ImportFilesOptions {
   readonly mount?: readonly string[];
   readonly nodeUser: string;
   readonly undo?: string;
+  readonly modes?: boolean;
+  readonly reverse?: boolean;
   readonly apply?: boolean;
 }
-
-interface Finding {
-  readonly severity: Severity;
-  readonly path: string;
-  readonly reason: string;
-}
-
-/** Of problems, and of notes. */
-const FINDINGS_SHOWN = 20;
 
 /** `holdfast import files`: gives every file of a share that `import samba` takes a descriptor, and hands it to the nodes' user. */
 export async function importFiles(
@@ -45,6 +38,11 @@ export async function importFiles(
   options: ImportFilesOptions,
 ): Promise<number> {
   const { apply = false, undo = "" } = options;
+  if (options.reverse)
+    throw usageError(
+      "--reverse needs --modes",
+      "for a Samba share, give the file of --undo to setfacl --restore",
+    );
   if (apply && undo === "")
     throw usageError(
       "--apply changes owners and modes, and needs a file to record them in",
@@ -58,22 +56,10 @@ export async function importFiles(
   const node = nodeUser(options.nodeUser);
   const system = (await extendedAttributes()) ?? noAttributes();
   const metadata = (await inodeMetadata()) ?? noAttributes();
-  // Without its ACL, a file's mode would pass the mask off as the group's permissions.
-  if (
-    (top !== "/" || share.parameters.get("vfs objects")?.includes("glusterfs_fuse")) &&
-    !(await system.areKept(root, ACCESS_ACL))
-  )
-    throw usageError(
-      `the mount of ${root} hides POSIX ACLs`,
-      "mount it with the option acl; for ceph-fuse, with client_acl_type=posix_acl",
-    );
-  if (apply && isWithin(root, await realPathOf(resolve(undo))))
-    throw usageError(`${undo} would be a file of the share`, "name one outside it with --undo");
-  const findings = new Map<string, Finding>();
-  const of = (...severities: Severity[]) =>
-    severities
-      .flatMap((wanted) => [...findings.values()].filter(({ severity }) => severity === wanted))
-      .map(({ path, reason }) => ({ path, reason }));
+  if (top !== "/" || share.parameters.get("vfs objects")?.includes("glusterfs_fuse"))
+    await checkShowsAcls(system, root);
+  if (apply) await checkUndoFile(root, undo);
+  const findings = new Findings();
   const record = apply ? await naming(undo, async () => openSync(undo, "a", 0o600)) : null;
   const tree = new FileTree({
     share,
@@ -81,27 +67,19 @@ export async function importFiles(
     system,
     metadata,
     node,
-    report: (severity, path, reason) => findings.set(`${path}\0${reason}`, { severity, path, reason }),
+    report: findings.report,
     record: (text) => record === null || appendFileSync(record, text),
   });
   try {
     const counts = await tree.survey();
-    const [obstacle] = of("obstacle");
     if (record !== null) {
-      if (obstacle !== undefined)
-        throw new HoldfastError(
-          ErrorCode.PRECONDITION_FAILED,
-          printable(`nothing is changed: ${obstacle.path}: ${obstacle.reason}`),
-          {
-            next: "a run without --apply lists all such files",
-          },
-        );
+      findings.rejectObstacles();
       fsyncSync(record);
       await tree.convert();
       fsyncSync(record);
       run("sync", "--file-system", root);
     }
-    const [problems, notes] = [of("obstacle", "problem"), of("note")];
+    const { problems, notes } = findings;
     const lines = [
       printable(`${root}:`),
       `  with an ACL from Samba:      ${counts.fromSamba}`,
@@ -113,8 +91,7 @@ export async function importFiles(
       { kind: "FilesImport", applied: apply, path: root, ...counts, problems, notes },
       lines.join("\n"),
     );
-    sayFindings(context, "note: ", notes);
-    sayFindings(context, "", problems);
+    findings.say(context);
     context.say(
       apply
         ? printable(`Done. To get the old owners and modes back: setfacl --restore=${quoted(undo)}`)
@@ -126,15 +103,18 @@ export async function importFiles(
   }
 }
 
-function sayFindings(
-  context: CliContext,
-  prefix: string,
-  findings: readonly Omit<Finding, "severity">[],
-): void {
-  for (const { path, reason } of findings.slice(0, FINDINGS_SHOWN))
-    context.say(printable(`${prefix}${path}: ${reason}`));
-  if (findings.length > FINDINGS_SHOWN)
-    context.say(`${prefix}${findings.length - FINDINGS_SHOWN} more; -o json lists all`);
+/** Without its ACL, a file's mode would pass the mask off as the group's permissions. */
+export async function checkShowsAcls(system: ExtendedAttributes, root: string): Promise<void> {
+  if (!(await system.areKept(root, ACCESS_ACL)))
+    throw usageError(
+      `the mount of ${root} hides POSIX ACLs`,
+      "mount it with the option acl; for ceph-fuse, with client_acl_type=posix_acl",
+    );
+}
+
+export async function checkUndoFile(root: string, undo: string): Promise<void> {
+  if (isWithin(root, await realPathOf(resolve(undo))))
+    throw usageError(`${undo} would be a file of the share`, "name one outside it with --undo");
 }
 
 async function takenShare(
@@ -154,7 +134,10 @@ async function takenShare(
   throw usageError(`Samba has no share ${given}`, `use one of: ${[...conf.shares.keys()].join(", ")}`);
 }
 
-function nodeUser(given: string): UnixUser {
+/** By name, or as UID:GID on a host that has no such account. */
+export function nodeUser(given: string): UnixUser {
+  const [, id, gid] = /^(\d{1,9}):(\d{1,9})$/.exec(given) ?? [];
+  if (id !== undefined) return { name: id, uid: Number(id), gids: [Number(gid)] };
   const [name = "", , uid] = lookUp("getent", "passwd", "--", given)?.split(":") ?? [];
   const gids = uid === undefined ? null : gidsOf(name);
   if (gids === null)
@@ -162,6 +145,6 @@ function nodeUser(given: string): UnixUser {
   return { name, uid: Number(uid), gids };
 }
 
-function noAttributes(): never {
+export function noAttributes(): never {
   throw usageError("extended attributes need the optional package koffi", "npm install --include=optional");
 }

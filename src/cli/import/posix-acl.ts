@@ -8,6 +8,7 @@ export const ACCESS_ACL = "system.posix_acl_access";
 export const DEFAULT_ACL = "system.posix_acl_default";
 
 export const Tag = { OWNER: 0x1, USER: 0x2, OWNING_GROUP: 0x4, GROUP: 0x8, MASK: 0x10, OTHER: 0x20 } as const;
+const ACL_VERSION = 2;
 const HEADER_BYTES = 4;
 const ENTRY_BYTES = 8;
 
@@ -57,7 +58,7 @@ export function aclOfMode(mode: number): PosixAcl {
 
 /** The ACL after a chmod: the mode's group bits are those of the mask, where there is one. */
 export function withMode(acl: PosixAcl, mode: number): PosixAcl {
-  const group = acl.some(({ tag }) => tag === Tag.MASK) ? Tag.MASK : Tag.OWNING_GROUP;
+  const group = isExtended(acl) ? Tag.MASK : Tag.OWNING_GROUP;
   return acl.map((entry) => {
     const at = ([Tag.OTHER, group, Tag.OWNER] as number[]).indexOf(entry.tag);
     return at < 0 ? entry : { ...entry, bits: (mode >> (3 * at)) & 7 };
@@ -86,6 +87,43 @@ export function unmasked(acl: PosixAcl): PosixAcl {
 function effective(acl: PosixAcl): PosixAcl {
   const isRead = (modeOf(acl) & 0o070) !== 0;
   return unmasked(acl).filter(({ tag }) => isRead || (tag !== Tag.USER && tag !== Tag.GROUP));
+}
+
+export function hasAcl({ acl, defaultAcl }: Ownership): boolean {
+  return isExtended(acl) || defaultAcl.length > 0;
+}
+
+function isExtended(acl: PosixAcl): boolean {
+  return acl.some(({ tag }) => tag === Tag.MASK);
+}
+
+/**
+ * What is left of a mode that has to grant no user more than the ACL does. Without its entry, a named user counts as a member of the
+ * owning group or as one of the others, and the members of a named group count as others.
+ */
+export function modeWithinAcl(mode: number, acl: PosixAcl): number {
+  if (!isExtended(acl)) return mode;
+  const common = (...tags: number[]) =>
+    effective(acl).reduce((all, { tag, bits }) => (tags.includes(tag) ? all & bits : all), 7);
+  return mode & (0o7700 | (common(Tag.OWNING_GROUP, Tag.USER) << 3) | common(Tag.OTHER, Tag.USER, Tag.GROUP));
+}
+
+/** Linux turns an ACL of three entries into a mode, in one step. The removal of an ACL would give its mask to the group. */
+export async function removeAcls(
+  system: ExtendedAttributes,
+  name: string,
+  { defaultAcl }: Ownership,
+  mode: number,
+): Promise<void> {
+  const acl = aclOfMode(mode);
+  const value = Buffer.alloc(HEADER_BYTES + ENTRY_BYTES * acl.length, 0xff);
+  value.writeUInt32LE(ACL_VERSION);
+  for (const [i, { tag, bits }] of acl.entries()) {
+    value.writeUInt16LE(tag, HEADER_BYTES + ENTRY_BYTES * i);
+    value.writeUInt16LE(bits, HEADER_BYTES + ENTRY_BYTES * i + 2);
+  }
+  await system.set(name, ACCESS_ACL, value);
+  if (defaultAcl.length > 0) await system.remove(name, DEFAULT_ACL);
 }
 
 type Sids = Pick<SambaAccounts, "sidOfUid" | "sidOfGid">;

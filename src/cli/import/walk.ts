@@ -1,4 +1,5 @@
 /** The files of a share, by descriptors: whatever is renamed or replaced meanwhile, no link is followed and no mount entered. */
+import { isUtf8 } from "node:buffer";
 import {
   type BigIntStats,
   closeSync,
@@ -9,6 +10,7 @@ import {
   readlinkSync,
   statfsSync,
 } from "node:fs";
+import { dirname } from "node:path";
 import { O_PATH } from "../../vfs/posix-calls.js";
 import { errnoOf } from "../../wire/errno.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
@@ -32,7 +34,6 @@ export interface Entry {
   /** In Latin-1, one character a byte: names need not be UTF-8. */
   readonly path: string;
   readonly stats: BigIntStats;
-  /** Only files and directories belong to the share. */
   readonly kind: EntryKind;
   /** Visits what a directory holds now. */
   eachChild(visit: Visit): Promise<void>;
@@ -42,10 +43,12 @@ export interface Entry {
 
 type Visit = (entry: Entry) => Promise<void>;
 
+export const FUSE_MAGIC = 0x65735546;
+
 /** Where ZFS and GlusterFS can be set to list their snapshots, with the type that statfs(2) gives them. CephFS never lists its own. */
 const SNAPSHOT_NAMES: ReadonlyMap<string, number> = new Map([
   [".zfs", 0x2fc12fc1],
-  [".snaps", 0x65735546],
+  [".snaps", FUSE_MAGIC],
 ]);
 
 /** Visits the share's root. */
@@ -61,7 +64,7 @@ export function walk(
     home ??= { device: stats.dev, mount: mountIdOf(fd) };
     if (!isRoot && name.startsWith(RESERVED_PREFIX)) return "reserved";
     if (stats.isSymbolicLink()) return "link";
-    if (!stats.isFile() && !stats.isDirectory()) return "special";
+    if (!stats.isFile() && !stats.isDirectory()) return mountIdOf(fd) === home.mount ? "special" : "volume";
     const isOfStorage =
       SNAPSHOT_NAMES.has(name) && SNAPSHOT_NAMES.get(name) === statfsSync(`/proc/self/fd/${fd}`).type;
     if (path === snapshotsPath || isOfStorage) return "snapshots";
@@ -101,6 +104,15 @@ const bytesOf = (path: string) => Buffer.from(path).toString("latin1");
 
 /** An entry's path as text. */
 export const shown = (path: string): string => Buffer.from(path, "latin1").toString();
+
+export function hasUtf8Name({ path }: Entry): boolean {
+  return isUtf8(Buffer.from(path.slice(path.lastIndexOf("/")), "latin1"));
+}
+
+/** The highest comes first. */
+export function directoriesAbove(path: string): string[] {
+  return path === "/" ? [] : [...directoriesAbove(dirname(path)), dirname(path)];
+}
 
 function unlessGone<T>(call: () => T): T | null {
   try {

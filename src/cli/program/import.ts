@@ -46,18 +46,32 @@ export function addImport(program: Command): void {
       ),
     );
   addCommand(parent, "files <share>", {
-    does: "Prepare the files of a Samba share: ACLs and owner",
-    examples: ["holdfast import files office", "holdfast import files office --undo office.acl --apply"],
-    notes: "Stop Samba before --apply.",
+    does: "Prepare the files of a Samba share or of an NFS export",
+    examples: [
+      "holdfast import files office",
+      "holdfast import files office --undo office.acl --apply",
+      "holdfast import files --modes /srv/home --apply",
+      "holdfast import files --modes /srv/home --reverse --apply",
+    ],
+    notes: "Stop the old server before --apply.",
   })
     .addOption(smbConf())
     .addOption(mount())
-    .option("--node-user <name>", "the Unix user that runs the nodes", "holdfast")
-    .option("--undo <file>", "where to record the old owners and modes")
+    .addOption(
+      new Option("--modes", "keep owners and modes; name a directory as the share").conflicts([
+        "smbConf",
+        "mount",
+      ]),
+    )
+    .option("--reverse", "with --modes: give the files back to their owners")
+    .option("--node-user <name>", "the Unix user that runs the nodes, or UID:GID", "holdfast")
+    .option("--undo <file>", "where to record the old owners and modes; with --modes, POSIX ACLs")
     .option("--apply", "change the files")
     .action(
       action<[string, ImportFilesOptions]>(async (context, share, o) =>
-        (await import("../import/files.js")).importFiles(context, share, o),
+        o.modes
+          ? (await import("../import/modes.js")).importModes(context, share, o)
+          : (await import("../import/files.js")).importFiles(context, share, o),
       ),
     );
 }

@@ -1,0 +1,156 @@
+/**
+ * The steps that move the owner, group and mode of one file from the storage into Holdfast's POSIX attributes, or back. After each
+ * step `examine` finds the same three values, so a run that was interrupted can be repeated.
+ */
+import { chmodSync, chownSync } from "node:fs";
+import type { PosixLabels, Vfs } from "../../vfs/api.js";
+import type { ExtendedAttributes } from "../../vfs/extended-attributes.js";
+import { type InodeMetadata, withDosInfo } from "../../vfs/metadata.js";
+import { withoutSetId } from "../../vfs/ownership.js";
+import {
+  decodeLabels,
+  encodeLabels,
+  isReadOnlyMode,
+  LABELS,
+  shownMode,
+  storedMode,
+} from "../../vfs/posix-labels.js";
+import { toVfsStat } from "../../vfs/posix-stat.js";
+import { readOwner, removeOwner, writeOwner } from "../../vfs/special-files.js";
+import {
+  hasAcl,
+  modeWithinAcl,
+  type Ownership,
+  readOwnership,
+  removeAcls,
+  type UnixUser,
+} from "./posix-acl.js";
+import type { Entry } from "./walk.js";
+
+export interface StepParts {
+  readonly system: ExtendedAttributes;
+  readonly metadata: InodeMetadata;
+  /** The tree as a share, for its owner records. */
+  readonly vfs: Vfs;
+  readonly node: UnixUser;
+}
+
+export interface Examined {
+  readonly entry: Entry;
+  readonly isRoot: boolean;
+  /** What it has on the storage. */
+  readonly stored: Ownership;
+  readonly labels: PosixLabels;
+  /** What its users see. */
+  readonly shown: { readonly mode: number; readonly uid: number; readonly gid: number };
+}
+
+export type Step = () => Promise<void> | void;
+
+const MODE_BITS = 0o7777;
+const SPECIAL_BITS = 0o7000;
+const OWNER_BITS = 0o700;
+/** A local user who may write a file may also write its attributes. This mode of the root keeps all of them out. */
+const ROOT_MODE = 0o700;
+
+export async function examine(parts: StepParts, entry: Entry, isRoot: boolean): Promise<Examined> {
+  const { system, metadata, vfs, node } = parts;
+  const stored = await readOwnership(system, entry.name, entry.stats);
+  const stat = toVfsStat(entry.stats);
+  const labels = hasRecord(entry)
+    ? await readOwner(vfs, stat.fileId)
+    : decodeLabels(await system.get(entry.name, LABELS));
+  const found = (mode: number, { uid = stored.uid, gid = stored.gid }: PosixLabels) => ({
+    entry,
+    isRoot,
+    stored,
+    labels,
+    shown: { mode: withoutSetId(mode, stat.directory), uid, gid },
+  });
+  if (hasRecord(entry)) return found(labels.mode ?? stat.mode, labels);
+  if (stored.uid === node.uid) {
+    // Between two steps the read-only attribute may not fit the mode yet.
+    if (labels.mode === stat.mode) return found(stat.mode, labels);
+    return found(
+      shownMode(withDosInfo(stat, await metadata.readOpen(entry.name)), labels.mode, isRoot),
+      labels,
+    );
+  }
+  // Clients of the old server could write the attribute. So it is believed only in the owner's bits, which a step may have added to.
+  const { mode = stat.mode } = labels;
+  const fits = labels.uid === stored.uid && storedMode(mode, stat.directory) === (stat.mode & ~SPECIAL_BITS);
+  return found(fits ? (stat.mode & ~OWNER_BITS) | (mode & OWNER_BITS) : stat.mode, {});
+}
+
+/** The mode that an import gives. */
+export function importedMode({ stored, shown }: Examined): number {
+  return modeWithinAcl(shown.mode, stored.acl);
+}
+
+/** Empty: it was imported before, or a node has made it. */
+export function importSteps(parts: StepParts, file: Examined): Step[] {
+  const { system, vfs, node } = parts;
+  const { entry, stored, isRoot } = file;
+  const { name, stats } = entry;
+  const labels = { ...file.shown, mode: importedMode(file) };
+  const acls = hasAcl(stored) ? [() => removeAcls(system, name, stored, labels.mode)] : [];
+  const isNodes = stored.uid === node.uid && !hasAcl(stored);
+  const chown = () => chownSync(name, node.uid, node.gids[0] ?? -1);
+  if (hasRecord(entry)) return isNodes ? [] : [() => writeOwner(vfs, stats, labels), ...acls, chown];
+  const mode = isRoot ? ROOT_MODE : storedMode(labels.mode, stats.isDirectory());
+  if (isNodes && (stored.mode & MODE_BITS) === mode) return [];
+  return [
+    ...labelSteps(parts, entry, labels),
+    ...acls,
+    () => chmodSync(name, modeDuringChown(file, labels.mode)),
+    chown,
+    () => chmodSync(name, mode),
+  ];
+}
+
+/** Empty: it has its owner back, or never had one besides the nodes' user. */
+export function reverseSteps(parts: StepParts, file: Examined): Step[] {
+  const { system, metadata, vfs, node } = parts;
+  const { entry, stored, labels, shown } = file;
+  const { name, stats } = entry;
+  const chown = () => chownSync(name, shown.uid, shown.gid);
+  const chmod = () => chmodSync(name, shown.mode);
+  const hasLabels = (labels.mode ?? labels.uid ?? labels.gid) !== undefined;
+  if (hasRecord(entry)) {
+    const remove = () => removeOwner(vfs, toVfsStat(stats).fileId);
+    return hasLabels ? [chown, ...(entry.kind === "link" ? [] : [chmod]), remove] : [];
+  }
+  const isDone =
+    stored.uid === node.uid
+      ? !hasLabels && shown.mode === (stored.mode & MODE_BITS)
+      : labels.uid !== stored.uid;
+  if (isDone) return [];
+  return [
+    ...labelSteps(parts, entry, shown),
+    () => chmodSync(name, modeDuringChown(file, shown.mode)),
+    chown,
+    chmod,
+    ...(stats.isFile() ? [() => metadata.markReadOnly(name, false)] : []),
+    () => system.remove(name, LABELS),
+  ];
+}
+
+function hasRecord({ kind }: Entry): boolean {
+  return kind === "link" || kind === "special";
+}
+
+function labelSteps(
+  { system, metadata }: StepParts,
+  { name, stats }: Entry,
+  labels: Examined["shown"],
+): Step[] {
+  return [
+    () => system.set(name, LABELS, encodeLabels(labels)),
+    ...(stats.isFile() ? [() => metadata.markReadOnly(name, isReadOnlyMode(labels.mode))] : []),
+  ];
+}
+
+/** A mode on the storage from which `examine` gets `mode` under either owner. */
+function modeDuringChown({ entry }: Examined, mode: number): number {
+  return storedMode(mode, entry.kind === "directory") | (mode & SPECIAL_BITS);
+}

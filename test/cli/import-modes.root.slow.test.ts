@@ -1,0 +1,196 @@
+import assert from "node:assert/strict";
+import { execFileSync, spawnSync } from "node:child_process";
+import { chmodSync, mkdtempSync, realpathSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { ModeTree } from "../../src/cli/import/mode-tree.js";
+import { extendedAttributes } from "../../src/vfs/extended-attributes.js";
+import { inodeMetadata } from "../../src/vfs/metadata.js";
+import { PosixVfs } from "../../src/vfs/posix-vfs.js";
+import { isRoot, SERVICE_ID, serviceTmpdir } from "../service-user.js";
+import { repeats } from "../soak.js";
+
+const BIN = fileURLToPath(new URL("../../../bin/holdfast.js", import.meta.url));
+const node = { name: "holdfast", uid: SERVICE_ID, gids: [SERVICE_ID] };
+
+const TREE = `
+  own() { chown -h $1 $3; chmod $2 $3; }
+  mkdir home home/anna home/team; echo secret >outside; own 0:0 600 outside; cd home
+  touch anna/key team/plan nodes; mkfifo anna/pipe; ln anna/key team/key
+  ln -s ../../outside anna/link; chown -h 2001:100 anna/link
+  own 2001:100 400 anna/key; own 2002:300 64 team/plan; own 2001:300 620 anna/pipe; own ${SERVICE_ID}:300 460 nodes
+  own 2001:100 500 anna; own 0:300 3770 team; own 0:0 1555 .`;
+
+describe("import files --modes", function () {
+  this.timeout(240_000);
+  let top = "";
+  let root = "";
+  const sh = (script: string) => execFileSync("sh", ["-ec", script], { cwd: top, encoding: "utf8" });
+  const onStorage = () =>
+    sh("find home -name .holdfast -prune -o -printf '%P %U:%G %m\\n'").trimEnd().split("\n").sort();
+
+  function holdfast(...args: string[]) {
+    const words = ["import", "files", "--modes", "--node-user", `${SERVICE_ID}:${SERVICE_ID}`, ...args];
+    return spawnSync(process.execPath, [BIN, ...words], { cwd: top, encoding: "utf8" });
+  }
+
+  async function withShare<T>(use: (vfs: PosixVfs) => Promise<T>): Promise<T> {
+    const vfs = await PosixVfs.open(root);
+    return use(vfs).finally(() => vfs.close());
+  }
+
+  function asNode<T>(use: (vfs: PosixVfs) => Promise<T>): Promise<T> {
+    return withShare((vfs) => {
+      process.seteuid?.(SERVICE_ID);
+      return use(vfs).finally(() => process.seteuid?.(0));
+    });
+  }
+
+  /** The same lines as `onStorage`, as the nodes' user gets them. */
+  function served(): Promise<string[]> {
+    const below = async (vfs: PosixVfs, path: string): Promise<string[]> => {
+      const { posix, directory } = (await vfs.stat(path, { posix: true })) ?? {};
+      const lines = [`${path} ${posix?.uid}:${posix?.gid} ${posix?.mode.toString(8)}`];
+      for (const name of directory ? (await vfs.list(path, "", 1000, { posix: true })).names : [])
+        lines.push(...(await below(vfs, join(path, name))));
+      return lines.sort();
+    };
+    return asNode((vfs) => below(vfs, ""));
+  }
+
+  /** False: it was interrupted after so many steps. */
+  function convert(reverse: boolean, steps = Infinity): Promise<boolean> {
+    return withShare(async (vfs) => {
+      const [system, metadata] = [await extendedAttributes(), await inodeMetadata()];
+      assert.ok(system && metadata);
+      const tree = new ModeTree({ root, reverse, node, system, metadata, vfs, report() {} });
+      await tree.survey();
+      const interrupt = new Error("interrupted");
+      let left = steps;
+      return tree
+        .convert(() => {
+          if (--left === 0) throw interrupt;
+        })
+        .then(
+          () => true,
+          (error: unknown) => (error === interrupt ? false : Promise.reject(error)),
+        );
+    });
+  }
+
+  before(function () {
+    if (!isRoot) this.skip();
+  });
+  beforeEach(() => {
+    top = realpathSync(mkdtempSync(join(serviceTmpdir(), "holdfast-modes-")));
+    chmodSync(top, 0o755);
+    root = join(top, "home");
+    sh(TREE);
+  });
+  afterEach(() => rmSync(top, { recursive: true }));
+
+  it("changes nothing in a dry run, imports, and gives everything back with what was made since", async () => {
+    await withShare((vfs) => vfs.mknod("socket", "socket"));
+    const before = onStorage();
+    assert.equal(holdfast("home").stdout, `${root}: 10 of 10 files would be changed\n`);
+    assert.deepEqual([onStorage(), sh("getfattr -Rhd home; find home -name .holdfast")], [before, ""]);
+    assert.equal(holdfast("home", "--apply").status, 0);
+    assert.deepEqual(await served(), before);
+    assert.equal(
+      sh(`find home -path '*/owners/*' -o ! -uid ${SERVICE_ID} -print; stat -c '%u %a' home outside`),
+      `${SERVICE_ID} 700\n0 600\n`,
+    );
+    assert.match(holdfast("home/anna", "--apply").stderr, /nothing is changed: .* inside the share/);
+
+    await asNode(async (vfs) => {
+      await (await vfs.create("anna/tool")).close();
+      await vfs.mknod("new", "fifo");
+      for (const path of ["anna/tool", "new", "anna/link"])
+        await vfs.setAttributes(path, { labels: { uid: 0, gid: 7, mode: 0o6555 } });
+      await vfs.setAttributes("team/plan", { readOnly: true });
+    });
+    const since = await served();
+    assert.ok(since.includes("anna/tool 0:7 555") && since.includes("anna/link 0:7 777"));
+    assert.equal(holdfast("home", "--reverse", "--apply").status, 0);
+    assert.deepEqual(onStorage(), since);
+    assert.equal(
+      sh("getfattr -Rhm posix home; ls home/.holdfast/owners; stat -c '%g %a' outside"),
+      "0 600\n",
+    );
+  });
+
+  it("comes to the same after an interruption at any step, in both directions", async () => {
+    const before = onStorage();
+    let steps = 0;
+    for (let isWhole = false; !isWhole; ) {
+      steps += repeats(5, 1);
+      sh("setfacl -m g:400:rwx home/team/plan");
+      isWhole = await convert(false, steps);
+      await convert(false);
+      assert.deepEqual(await served(), before, `after step ${steps}`);
+      isWhole = (await convert(true, steps)) && isWhole;
+      await convert(true);
+      assert.deepEqual(onStorage(), before, `back after step ${steps}`);
+    }
+    assert.ok(steps > 30);
+  });
+
+  it("reports what is lost before it changes anything, and records ACLs", async () => {
+    sh(`cd home; touch "$(printf 'caf\\351')" tool; chmod 6755 tool; mknod zero c 0 0; ln ../outside planted
+      setfacl -m u:2003:rwx team/plan; setfacl -dm g:400:rwx team`);
+    const acls = () => sh("getfacl -n home/team home/team/plan");
+    const [before, aclsBefore] = [onStorage(), acls()];
+    const { stderr } = holdfast("home", "--apply");
+    for (const line of [
+      /caf.: its name is not UTF-8/,
+      /tool: it loses its setuid/,
+      /zero: a device/,
+      /planted: it has a hard link outside/,
+      /plan: it loses its POSIX ACL, and gets mode 0064/,
+      /team: it loses its POSIX ACL/,
+      /add --undo FILE/,
+    ])
+      assert.match(stderr, line);
+    assert.deepEqual(onStorage(), before);
+    assert.equal(holdfast("home", "--undo", "acls", "--apply").status, 3);
+    assert.equal(sh("getfacl -Rs home; stat -c %a home/tool; stat -c %u outside home/zero"), "755\n0\n0\n");
+    await convert(true);
+    sh("setfacl --restore=acls");
+    assert.deepEqual([acls(), sh("stat -c %a home/tool")], [aclsBefore, "755\n"]);
+  });
+
+  it("grants no user what the kernel has denied by an ACL", async () => {
+    sh(`mkdir -m 755 home/acl; cd home/acl
+      for u in 0 4 6; do for g in 0 6; do for n in 2 6; do for m in 0 4 6; do for o in 0 6; do
+        : >$u$g$n$m$o; setfacl -m u:2003:$u,g::$g,g:400:$n,m::$m,o::$o $u$g$n$m$o
+      done; done; done; done; done; chgrp 300 *`);
+    const granted = () =>
+      sh(`for u in 2003 2004; do for g in 9 300 400 300,400; do
+        setpriv --reuid $u --regid 9 --groups $g find home/acl -readable -printf "$u $g r %P\\n" , -writable -printf "$u $g w %P\\n"
+      done; done`).split("\n");
+    const before = new Set(granted());
+    await convert(false);
+    await convert(true);
+    const after = granted();
+    assert.deepEqual(
+      after.filter((line) => !before.has(line)),
+      [],
+    );
+    assert.ok(after.includes("2004 300 w 66260"));
+  });
+
+  it("believes neither an attribute nor a directory of records that a user has made", async () => {
+    const before = onStorage();
+    // Mode 07664, owned by root.
+    sh("setfattr -n user.holdfast.posix -v 0xb40f00000000000000000000 home/team/plan home/team");
+    for (const plant of ["mkdir home/.holdfast; chown 2001 home/.holdfast", "ln -s .. home/.holdfast"]) {
+      sh(plant);
+      await assert.rejects(convert(false), /is not a directory that only/);
+      sh("rm -r home/.holdfast");
+    }
+    await convert(true);
+    assert.deepEqual(onStorage(), before);
+    await convert(false);
+    assert.deepEqual(await served(), before);
+  });
+});
