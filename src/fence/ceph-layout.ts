@@ -1,7 +1,6 @@
 /** What a host's death costs where Ceph's daemons run on the cluster's hosts. */
 import { z } from "zod";
-import { parseAddress } from "../wire/address.js";
-import type { CephCli } from "./ceph-cli.js";
+import { type CephCli, endpointOf } from "./ceph-cli.js";
 import { colocated, type Layout, unmet } from "./colocation.js";
 import { probeMonitorConnections } from "./monitor-connections.js";
 
@@ -14,9 +13,8 @@ export const MONITOR_MAP = z
   .object({ mons: z.array(z.object({ public_addrs: ENDPOINTS })) })
   .transform(({ mons }) => mons.map((mon) => mon.public_addrs.addrvec.map(({ addr }) => addr)));
 
-/** Ceph writes an address as [CLIENT ][TYPE:]HOST:PORT[/NONCE]. */
-const hostOf = (address: string) =>
-  parseAddress(address.replace(/^(\S+ )?(v1:|v2:|any:)?/, "").replace(/\/\d+$/, ""))?.host ?? "";
+/** A client's address follows its name. */
+const hostOf = (address: string) => endpointOf(address.replace(/^\S+ /, "")).host;
 const HOST = z.string().transform(hostOf);
 
 const MDS = z.object({ addr: HOST, state: z.string() });
@@ -56,8 +54,8 @@ export async function cephLayout(
   markDown: boolean,
   probe = probeMonitorConnections,
 ): Promise<Layout | null> {
-  const monitors = (await ceph.json(MONITOR_MAP, "mon", "dump")).flatMap(
-    ([endpoint = ""]) => parseAddress(endpoint) ?? [],
+  const monitors = (await ceph.json(MONITOR_MAP, "mon", "dump")).map(([endpoint = ""]) =>
+    endpointOf(endpoint),
   );
   const { pools, osds } = await ceph.json(OSD_MAP, "osd", "dump");
   const { filesystems, standbys } = await ceph.json(FS_MAP, "fs", "dump");
