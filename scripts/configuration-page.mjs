@@ -87,7 +87,7 @@ export const PAGES = {
           rows: Object.entries(EFFECTS).map(([effect, when]) => [code(fieldsWith(effect)), when]),
         },
         "After `holdfast shares set` or `remove`, the cluster stores all settings of that share, and they hide its entry in the file. " +
-          "`holdfast shares reset NAME` gives the share back to the file. `holdfast status` warns of each field that is hidden or waits for a restart, and `--check` of each that is hidden.",
+          "`holdfast shares reset NAME` gives the share back to the file. `holdfast status` warns of each field that is hidden or waits for a restart. So does `--check`, as root or as the node's user.",
       ],
       Fields: [
         "A required field of a section such as `smb`, `nfs` or `tls` is needed only if that section is set.",

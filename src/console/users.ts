@@ -1,14 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { type AskedCluster, askAny, askInTurn, pages } from "../admin/ask.js";
-import {
-  checkPassword,
-  gidOf,
-  idsOf,
-  listedIds,
-  membersOf,
-  newToken,
-  nodeWithUserInFile,
-} from "../admin/users.js";
+import { checkPassword, newToken, nodeWithUserInFile } from "../admin/users.js";
+import { gidOf, idsOf, listedIds, membersOf } from "../auth/users/ids.js";
 import { formatHash, hashPassword, ntHash, tokenDigest } from "../auth/users/passwords.js";
 import { stillInFile } from "../auth/users/records.js";
 import { checkName } from "../auth/users/users-file.js";

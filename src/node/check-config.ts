@@ -1,5 +1,5 @@
 import { accessSync, constants, existsSync, readFileSync, realpathSync, statSync } from "node:fs";
-import { dirname } from "node:path";
+import { dirname, resolve } from "node:path";
 import { ClusterAccounts } from "../auth/accounts.js";
 import { type ReadUsers, readUsersFileSync } from "../auth/users/read-file.js";
 import { plainName } from "../auth/users/users-file.js";
@@ -18,7 +18,7 @@ import { definitionsFile } from "./shares/definitions-copy.js";
 import { idleShareSettings, reloadedShares, unappliedShareSettings } from "./shares/unapplied.js";
 import { type ExportUsers, exportWarnings } from "./shares/nfs-exports.js";
 import { withoutOverlaps } from "./shares/overlap.js";
-import { startedConfig } from "./started-config.js";
+import { startedConfigFile } from "./started-config.js";
 import { STDOUT } from "../runtime/log-sink.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 
@@ -73,6 +73,19 @@ export function checkedConfig(sources: ConfigSources): readonly string[] {
     ...openToAnybody(config),
   ];
   return [...lines, ...warnings.map((warning) => `warning: ${warning}`)];
+}
+
+/** What the running node has started with, but with the flags and variables of `sources`. Null: that is not known of this file. */
+function startedConfig(data: string, sources: ConfigSources): NodeConfig | null {
+  try {
+    const { file, content } = JSON.parse(readFileSync(startedConfigFile(data), "utf8")) as {
+      file: string;
+      content: string;
+    };
+    return file === resolve(sources.file ?? "") ? loadConfig(sources, Buffer.from(content, "base64")) : null;
+  } catch {
+    return null;
+  }
 }
 
 /** By the definitions that the node has last seen. */

@@ -110,7 +110,7 @@ export async function startNode(
   const undo = new Undo();
   try {
     undo.add("lock on the data directory", await lockDataDirectory(config.data));
-    undo.add("copy of the configuration", keepStartedConfig(config.data, sources?.file, log));
+    undo.add("copy of the configuration", await keepStartedConfig(config.data, sources?.file, log));
     const rights = new Rights(config, log, sources);
     // Shares change while the node runs, so its parts read `shares` at each use.
     const live = {

@@ -1,5 +1,6 @@
 import { askInTurn, pages } from "../../admin/ask.js";
-import { listedIds, nodeWithUserInFile } from "../../admin/users.js";
+import { nodeWithUserInFile } from "../../admin/users.js";
+import { listedIds } from "../../auth/users/ids.js";
 import { formatHash, type PasswordHash } from "../../auth/users/passwords.js";
 import { readUsersFileSync } from "../../auth/users/read-file.js";
 import { stillInFile } from "../../auth/users/records.js";

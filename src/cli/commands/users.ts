@@ -1,6 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { askInTurn } from "../../admin/ask.js";
-import { gidOf, idsOf, membersOf, newToken } from "../../admin/users.js";
+import { newToken } from "../../admin/users.js";
+import { gidOf, idsOf, membersOf } from "../../auth/users/ids.js";
 import { hashPassword, ntHash, tokenDigest } from "../../auth/users/passwords.js";
 import { readUsersFileSync } from "../../auth/users/read-file.js";
 import { recordOf } from "../../auth/users/records.js";

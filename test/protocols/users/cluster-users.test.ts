@@ -7,7 +7,7 @@ import { followUsers, ignoredUsers } from "../../../src/node/open-users.js";
 import { UsersAdmin, type UsersAdminParts } from "../../../src/admin-server/users.js";
 import { byNtlm, loginRecord } from "../../../src/auth/users/logins.js";
 import { formatHash, hashPassword, ntHash, tokenDigest } from "../../../src/auth/users/passwords.js";
-import { recordOf } from "../../../src/auth/users/records.js";
+import { membershipOf, recordOf } from "../../../src/auth/users/records.js";
 import { Users } from "../../../src/auth/users/users.js";
 import { wholeCommand } from "../../../src/wire/decoded.js";
 import { ErrorCode } from "../../../src/wire/errors.js";
@@ -203,6 +203,30 @@ describe("users in the cluster", () => {
       [
         ["", 0],
         ["S-1-5-9", 1],
+      ],
+    );
+  });
+
+  it("have ids on disk from cluster version 11 on, also those of root", () => {
+    const state = new StateWorld();
+    for (const version of [10, 11]) {
+      state.ok({ raiseLevel: { level: version, clusterUid: "0".repeat(32) } });
+      const name = `user${version}`;
+      const user = {
+        key: name,
+        name,
+        principal: name,
+        ids: { uid: 0, gid: 0 },
+        groups: [{ name: "wheel", gid: 0 }, { name: "sales" }],
+      };
+      state.ok({ setUser: { user, what: "added" } });
+    }
+    state.restart();
+    assert.deepEqual(
+      Array.from(state.machine.users(), membershipOf).map(({ ids, groups }) => [ids, groups]),
+      [
+        [undefined, [{ name: "wheel" }, { name: "sales" }]],
+        [{ uid: 0, gid: 0 }, [{ name: "wheel", gid: 0 }, { name: "sales" }]],
       ],
     );
   });
