@@ -24,7 +24,7 @@ EXPORT {
   Export_Id = 1; Path = "/site/a"; Pseudo = /data; PrivilegedPort = true;  # a comment
   FSAL { Name = VFS; }
   CLIENT { Clients = 192.0.2.0/25; Access_Type = None; }
-  client { clients = 192.0.2.0/24, 2001:db8::1; access_type = "RW"; Squash = Root; Anonymous_Gid = 7; }
+  client { clients = 192.0.2.0/24, 2001:db8::1; access_type = "RW"; Squash = Root; Anonymous_Gid = 010; }
 }
 EXPORT { Path = /site/b; FSAL { Name = XFS; } }
 `;
@@ -76,7 +76,7 @@ describe("holdfast import nfs", () => {
   it("reads a ganesha.conf, with what it includes", async () => {
     writeFileSync(join(directory, "more.conf"), GANESHA);
     const { code, lines } = await imported('%include "more.conf"\n');
-    const options = "(rw,anonuid=4294967294,anongid=7)";
+    const options = "(rw,anonuid=4294967294,anongid=8)";
     assert.deepEqual(
       [code, lines],
       [

@@ -1,5 +1,6 @@
 /** What the blocks of a ganesha.conf export, by ganesha-export-config(8). */
 import { resolve } from "node:path";
+import { isUnspecified } from "../../../wire/address.js";
 import { optionProblem, type Squash } from "../../../wire/export-entries.js";
 import { booleanOf, posixIdOf, wordsOf } from "../../../wire/typed-values.js";
 import { type Block, parseBlocks } from "./ganesha-syntax.js";
@@ -13,7 +14,7 @@ import {
 } from "./server-export.js";
 
 const TRANSLATED = wordsOf(
-  "export_id path pseudo clients access_type squash sectype privilegedport anonymous_uid anonymous_gid protocols transports",
+  "export_id path pseudo clients access_type squash sectype privilegedport anonymous_uid anonymous_gid protocols xprtsec",
 );
 const SQUASH: readonly (readonly [RegExp, Squash])[] = [
   [/^root(_?id)?(_?squash)?$/, "root"],
@@ -42,6 +43,10 @@ const textOf = (blocks: readonly Block[], name: string) => parameterOf(blocks, n
 export function parseGanesha(files: readonly ConfigFile[]): ServerExport[] {
   const tops = files.map(parseBlocks);
   const defaults = within(tops, "export_defaults");
+  const bound = textOf(within(tops, "nfs_core_param"), "bind_addr") ?? "::";
+  const ofServer = isUnspecified(bound)
+    ? []
+    : [`Ganesha listens only on ${bound}: choose the nodes' addresses accordingly`];
   return within(tops, "export").flatMap((block) => {
     const fsal = within([block], "fsal");
     const backend = textOf(fsal, "name")?.toLowerCase() ?? "";
@@ -68,7 +73,7 @@ export function parseGanesha(files: readonly ConfigFile[]): ServerExport[] {
       ...(!isDirectory && {
         problem: `its Path and its FSAL (${backend || "none"}) name no directory that Holdfast can serve`,
       }),
-      notes: ignored(names.filter((name) => !TRANSLATED.includes(name))),
+      notes: [...ofServer, ...ignored(names.filter((name) => !TRANSLATED.includes(name)))],
     };
   });
 }
@@ -80,6 +85,14 @@ function volumeOf(backend: string, fsal: readonly Block[]): string | null {
 
 function clientsOf({ parameters }: Block): string[] {
   return parameters.flatMap(({ name, values }) => (name === "clients" ? values.flatMap(wordsOf) : []));
+}
+
+/** Numbers are written as in C, and a negative one counts down from 2^32. */
+function idOf(text: string, where: string): number | undefined {
+  const [, minus, digits] = /^(-?)(0x[\da-f]+|0[0-7]*|[1-9]\d*)$/.exec(text) ?? [];
+  if (digits === undefined) return undefined;
+  const number = Number(digits.replace(/^0(?=\d)/, "0o"));
+  return posixIdOf(String(minus ? 2 ** 32 - number : number), where);
 }
 
 /** `blocks`: a permission that one does not set comes from the next. */
@@ -105,10 +118,7 @@ function ruleOf(clients: string, blocks: readonly Block[]): ClientRule {
   if (!read("protocols", "4", (text) => /[34]/.test(text)))
     return { ...rule, loss: "its protocol is not NFS" };
   const squash = read("squash", "root", (text) => SQUASH.find(([names]) => names.test(text))?.[1]);
-  const id = (name: string) =>
-    read(name, "-2", (text, where) =>
-      posixIdOf(/^-\d+$/.test(text) ? String(2 ** 32 + Number(text)) : text, where),
-    );
+  const id = (name: string) => read(name, "-2", idOf);
   const anonymous = squash === "none" ? {} : { anonUid: id("anonymous_uid"), anonGid: id("anonymous_gid") };
   const secure = read("privilegedport", "false", booleanOf);
   return { ...rule, grant: { readOnly: access === "ro", squash, ...anonymous, secure } };
