@@ -63,8 +63,6 @@ export interface ShareFeatures {
   /** Where the storage shows its snapshots. */
   readonly snapshots?: string | undefined;
   readonly followSymlinks?: boolean | undefined;
-  /** Owner, group and mode decide who may do what. It can change while the share is open, so read it at each use. */
-  readonly modes?: boolean | undefined;
 }
 
 /** Size and free space of a share's storage, in bytes. */
