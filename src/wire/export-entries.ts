@@ -153,7 +153,7 @@ function typedFields(text: string, hasAccount: boolean, label: string): Omit<Exp
     if (problem !== "")
       throw invalid(
         `${label}: an export cannot have ${option}: ${problem}`,
-        "remove it; docs/clients/nfs.md lists the options",
+        "remove it; docs/operating/shares.md lists the options",
       );
   }
   const both = SWITCHES.find((pair) => pair.every((name) => options.includes(name)));
