@@ -146,7 +146,7 @@ const MAY_BLOCK = {
   // On local storage only.
   "vfs/directory-entries.ts": "opendir",
   "vfs/posix-file.ts": "fstatSync",
-  // These calls ask no storage: see their comments. `getOwnSync` is for the stat worker.
+  // These calls ask no storage: see their comments. `getSync` and `getOwnSync` are for the stat worker.
   "vfs/direct-io.ts": "koffi",
   "vfs/extended-attributes.ts": "koffi",
   "vfs/linux-calls.ts": "closeSync koffi",

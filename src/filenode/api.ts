@@ -26,6 +26,8 @@ export interface FileNode {
   propertiesOf(share: string): PathProperties | undefined;
   /** Where NFS records the names of the files whose ids it tells. It authorizes nothing either. */
   nameLogOf(share: string): NameLog;
+  /** The change attribute of a file that a call has just changed. */
+  changeAttributeNow(): bigint;
   /** The identity of a peer now. Keep no copy: groups change. */
   identityOf(peer: Pick<PeerInfo, "principal" | "identity">): Identity;
   /** A session's peer has authenticated again and may be in other groups now. */

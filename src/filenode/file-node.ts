@@ -94,6 +94,10 @@ export class FileNodeImpl implements FileNode {
     return vfs && new PathProperties(vfs, runtime.random);
   }
 
+  changeAttributeNow(): bigint {
+    return this.core.changeAttributes.unsettled();
+  }
+
   nameLogOf(share: string): NameLog {
     const { core, nameLogs } = this;
     const log = nameLogs.get(share) ?? new NameLog(() => core.vfs(share), core.node, core.options.runtime);

@@ -20,6 +20,9 @@ export interface NewEntry extends Omit<Change, "times"> {
   readonly isMasked: boolean;
 }
 
+/** How the inodes are read. */
+export const FOR_PERMISSIONS = { posix: true, forPermissions: true } as const;
+
 type Seen = Inode & { readonly fileId: string };
 
 /** Lives for one call: another node may change a mode at any time. */
@@ -81,10 +84,10 @@ export class ModePermissions implements Permissions {
 
   /**
    * Throws ACCESS_DENIED unless the user may look names up in a directory. That takes every directory from the share's `root` on,
-   * unless a trusted client's kernel has come that way and holds the filehandle.
+   * unless a trusted client's kernel has come that way and holds the filehandle. `known`: the caller's own stat of the directory.
    */
-  async checkSearch(directory: string, root: Vfs): Promise<void> {
-    const last = await this.directoryAt(directory);
+  async checkSearch(directory: string, root: Vfs, known?: VfsStat): Promise<void> {
+    const last = await this.directoryAt(directory, known);
     const names = directory === "" || this.authSys?.isTrusted ? [] : directory.split("/");
     const opened: OpenDirectory[] = [];
     try {
@@ -171,8 +174,8 @@ export class ModePermissions implements Permissions {
     return inode;
   }
 
-  private directoryAt(path: string): Promise<Seen> {
-    const inode = this.directories.get(path) ?? readInode(this.vfs, path);
+  private directoryAt(path: string, known?: VfsStat): Promise<Seen> {
+    const inode = this.directories.get(path) ?? readInode(this.vfs, path, known);
     this.directories.set(path, inode);
     return inode;
   }
@@ -194,7 +197,7 @@ export class ModePermissions implements Permissions {
 }
 
 async function readInode(vfs: Vfs, path: string, known?: VfsStat): Promise<Seen> {
-  const stat = known?.posix ? known : await vfs.stat(path, { posix: true });
+  const stat = known?.posix ? known : await vfs.stat(path, FOR_PERMISSIONS);
   if (stat === null)
     throw new HoldfastError(ErrorCode.OBJECT_NAME_NOT_FOUND, `${path}: no such file or directory`);
   if (stat.posix === undefined) throw new HoldfastError(ErrorCode.NOT_SUPPORTED, "this storage has no modes");

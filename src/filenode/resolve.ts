@@ -16,12 +16,12 @@ import type { NodeCore } from "./core.js";
 import type { OwnedSession } from "./sessions/sessions.js";
 import { access } from "../wire/access.js";
 import { AclPermissions } from "./acls.js";
-import { ModePermissions } from "./modes.js";
+import { FOR_PERMISSIONS, ModePermissions } from "./modes.js";
 import { entryOf, type Permissions } from "./permissions.js";
 import { NOBODY } from "../modes/rules.js";
 import { WRITES_DATA } from "../access/table.js";
 import type { Lookup } from "./files/case-index.js";
-import { findingExpected, isElsewhere } from "./files/expected.js";
+import { findingExpected, isElsewhere, type StatParent } from "./files/expected.js";
 import { type Find, findingExactly, type Followed, followLinks, parsePath } from "./files/lookup.js";
 import { blankDirectory, looksUpEachDirectory } from "./traversal.js";
 import { writeProtected } from "../vfs/previous-versions.js";
@@ -85,6 +85,8 @@ export interface Resolved {
   readonly path: string;
   /** Null: the parent directory has no such name. */
   readonly stat: VfsStat | null;
+  /** See `Found.parentStat`. */
+  readonly parentStat?: VfsStat | undefined;
   /** The symbolic link that the caller named, if this is its target. */
   readonly link?: string | undefined;
   /**
@@ -100,6 +102,8 @@ export interface Resolved {
   close(): void;
 }
 
+type Beside = Pick<Resolved, "vfs"> & Partial<Pick<Resolved, "path" | "parentStat">>;
+
 /**
  * Throws OBJECT_NAME_INVALID, UNKNOWN_SHARE, ACCESS_DENIED, STALE_FILE_ID, or OBJECT_PATH_NOT_FOUND if the parent is missing.
  * `beside`: an earlier result for the same share, whose directory is used where it helps.
@@ -109,7 +113,7 @@ export async function resolve(
   caller: Caller,
   request: Named,
   wanted: Wanted,
-  beside?: Pick<Resolved, "vfs">,
+  beside?: Beside,
 ): Promise<Resolved> {
   const share = request.share ?? "";
   const asked = request.path ?? "";
@@ -132,6 +136,7 @@ export async function resolve(
     file,
     ignoreCase: !posix && !!request.ignoreCase,
     start: posix ? asPosix(start) : start,
+    knownParent: parentOf(beside?.path ?? "") === parentOf(file) ? beside?.parentStat : undefined,
   };
   if (stream === null) return resolveFile(core, caller, named, wanted, followsLink(wanted));
   return resolveStream(
@@ -147,32 +152,37 @@ interface NamedFile extends Pick<Resolved, "share" | "asked"> {
   readonly file: string;
   readonly ignoreCase: boolean;
   readonly start: Vfs;
+  /** Of the file's directory, if that is open in `start` and this call has seen it. */
+  readonly knownParent: VfsStat | undefined;
 }
 
 async function resolveFile(
   core: NodeCore,
   caller: Caller,
-  { share, asked, file, ignoreCase, start }: NamedFile,
+  { share, asked, file, ignoreCase, start, knownParent }: NamedFile,
   wanted: Wanted,
   followsLast: boolean,
 ): Promise<Resolved> {
   const hasModes = core.aclMode(share) === "modes";
   const options = hasModes || core.aclMode(share) === "off" ? undefined : { withDescriptor: true };
+  const statParent: StatParent = async (vfs, path) =>
+    (path === parentOf(file) ? knownParent : undefined) ??
+    vfs.stat(path, hasModes ? FOR_PERMISSIONS : { bare: true });
   const unchecked = ignoreCase
     ? (path: string) => core.caseIndex.find(start, path, lookupFor(core, caller, share, wanted, options))
-    : findingExactlyFor(caller, wanted, start, options);
+    : findingExactlyFor(caller, wanted, start, statParent, options);
   const searched = hasModes ? searching(core, caller, { share, start }, wanted, unchecked) : null;
   const find = searched?.find ?? unchecked;
   const follows = core.featuresOf(share).followSymlinks && !caller.session.record.posix;
   await rejectReservedAlias(start, file);
   for (let tries = 1; ; tries++) {
-    const { path, stat, parent, link }: Followed = await (follows
+    const { path, stat, parent, parentStat, link }: Followed = await (follows
       ? followLinks(find, file, followsLast)
       : find(file));
     caller.directories.push(parent);
     caller.trail?.resolved(share, file, path);
     if (stat === null && wanted.creates !== undefined) checkMayCreate(core, caller, share, path);
-    const found = { share, asked, path, stat, link, vfs: parent.vfs, close: parent.close };
+    const found = { share, asked, path, stat, parentStat, link, vfs: parent.vfs, close: parent.close };
     // Deleting or renaming what a link leads to would surprise a client that has named the link.
     const most = link === undefined ? access.all : access.all & ~access.delete;
     if (core.aclMode(share) === "off") return copyOf(found, { permissions: null, rights: most });
@@ -223,7 +233,8 @@ function searching(
     // It is closed with the call if the check fails.
     caller.directories.push(found.parent);
     const modes = modesOn(core, caller, share, found.parent.vfs);
-    if (!isByFilehandle && path !== "") await modes.checkSearch(parentOf(found.path), start);
+    if (!isByFilehandle && path !== "")
+      await modes.checkSearch(parentOf(found.path), start, found.parentStat);
     result.permissions = modes;
     return found;
   };
@@ -239,12 +250,13 @@ function findingExactlyFor(
   { expected }: Caller,
   { isTarget }: Wanted,
   vfs: Vfs,
+  statParent: StatParent,
   options?: StatOptions,
 ): Find {
   const fileId = (isTarget ? "" : expected?.fileId) ?? "";
   const directoryId = (isTarget ? expected?.targetDirectoryId : expected?.directoryId) ?? "";
   return fileId || directoryId
-    ? findingExpected(vfs, { fileId, directoryId }, options)
+    ? findingExpected(vfs, { fileId, directoryId }, statParent, options)
     : findingExactly(vfs, options);
 }
 

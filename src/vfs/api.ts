@@ -117,7 +117,15 @@ export interface VfsFile {
   setAttributes(attributes: FileAttributes): Promise<void>;
   /** Data is on stable storage when it resolves. */
   sync(): Promise<void>;
-  stat(): Promise<VfsStat>;
+  /** It is bare (`StatOptions.bare`), and may lack `posix` although that is asked for. */
+  stat(options?: Pick<StatOptions, "posix">): Promise<VfsStat>;
+  /**
+   * Gives a file that `create` has just made its POSIX attributes, with fewer system calls than `Vfs.setAttributes`. Durable with
+   * the next fsync. Returns the whole stat, with `posix`.
+   */
+  readonly label?:
+    | ((attributes: Pick<VfsAttributes, "labels" | "needsOwner">) => Promise<VfsStat>)
+    | undefined;
   close(): Promise<void>;
 }
 
@@ -131,6 +139,8 @@ export interface ListOptions {
 export interface StatOptions extends ListOptions {
   /** What metadata.ts keeps may be left out, the labels in `posix` too, which saves a system call. */
   readonly bare?: boolean;
+  /** Only type, id, owner, group and mode matter. That saves a system call for a directory. */
+  readonly forPermissions?: boolean;
   /** The caller will need the security descriptor. It may come with the stat, which saves waiting for the storage once. */
   readonly withDescriptor?: boolean;
 }

@@ -14,7 +14,6 @@ export interface DirectIo {
   readsOf(fd: number): Read;
 }
 
-const F_GETFL = 3;
 const F_SETFL = 4;
 const POSIX_FADV_DONTNEED = 4;
 const COPY_BYTES = 1024 * 1024;
@@ -41,9 +40,8 @@ async function systemCalls(): Promise<CacheCalls> {
     // O_DIRECT is set after the open, so only the kernel sees it. Given to the open, it would reach a FUSE server: ceph-fuse
     // then gives up its own cache, which is coherent, and GlusterFS demands aligned I/O.
     bypass(fd) {
-      const flags = Number(fcntl(fd, F_GETFL, 0));
       // Where the file system rejects it, the coherence probe finds the stale reads.
-      if (flags >= 0) fcntl(fd, F_SETFL, flags | constants.O_DIRECT);
+      fcntl(fd, F_SETFL, constants.O_NONBLOCK | constants.O_DIRECT);
     },
     async drop(fd) {
       const errno = await callLater(fadvise, fd, 0, 0, POSIX_FADV_DONTNEED);

@@ -19,7 +19,8 @@ export interface ExtendedAttributes {
   get(path: string, name: string, bytesMax?: number): Promise<Buffer | null>;
   /** The same without following a link. */
   getOwn(path: string, name: string, bytesMax?: number): Promise<Buffer | null>;
-  /** The same again, for a worker thread. */
+  /** These two again, for a worker thread. */
+  getSync(path: string, name: string, bytesMax: number): Buffer | null;
   getOwnSync(path: string, name: string, bytesMax: number): Buffer | null;
   /** False where the storage of `path` has no `user.` attributes at all, or none like `name`. */
   areKept(path: string, name?: string): Promise<boolean>;
@@ -68,7 +69,6 @@ async function systemCalls(): Promise<ExtendedAttributes> {
     systemCall(name, result, ["const char *", ...types]);
   const get = await bind("getxattr", "int64_t", "void *", "void *", "size_t");
   const getOwn = await bind("lgetxattr", "int64_t", "void *", "void *", "size_t");
-  const getOwnNow = koffi.load(null).func("int64_t lgetxattr(const char *, void *, void *, size_t)");
   const list = await bind("listxattr", "int64_t", "void *", "size_t");
   const set = await bind("setxattr", "int", "void *", "void *", "size_t", "int");
   const remove = await bind("removexattr", "int", "void *");
@@ -80,14 +80,19 @@ async function systemCalls(): Promise<ExtendedAttributes> {
       const value = Buffer.allocUnsafe(bytesMax);
       return filled(value, await call(path, bytesOf(name), value, bytesMax), "getxattr");
     };
+  const getSyncBy = (symbol: string) => {
+    const call = koffi.load(null).func(`int64_t ${symbol}(const char *, void *, void *, size_t)`);
+    return (path: string, name: string, bytesMax: number) => {
+      const value = Buffer.alloc(bytesMax);
+      const length = Number(call(path, bytesOf(name), value, bytesMax));
+      return filled(value, length < 0 ? -koffi.errno() : length, "getxattr");
+    };
+  };
   return {
     get: getBy(get),
     getOwn: getBy(getOwn),
-    getOwnSync(path, name, bytesMax) {
-      const value = Buffer.alloc(bytesMax);
-      const length = Number(getOwnNow(path, bytesOf(name), value, bytesMax));
-      return filled(value, length < 0 ? -koffi.errno() : length, "getxattr");
-    },
+    getSync: getSyncBy("getxattr"),
+    getOwnSync: getSyncBy("lgetxattr"),
     async areKept(path, name = NTACL) {
       const errno = -(await get(path, bytesOf(name), null, 0));
       return errno !== constants.errno.ENOTSUP && errno !== constants.errno.ENOSYS;

@@ -33,7 +33,7 @@ export function interceptFile(
   file: VfsFile,
   around: <T>(kind: CallKind, run: () => Promise<T>) => Promise<T>,
 ): VfsFile {
-  const { cached, sparse } = file;
+  const { cached, sparse, label } = file;
   return {
     cached: cached && {
       read: (offset, length) => around("read", () => cached.read(offset, length)),
@@ -49,7 +49,8 @@ export function interceptFile(
     truncate: (size) => around("change", () => file.truncate(size)),
     setAttributes: (attributes) => around("change", () => file.setAttributes(attributes)),
     sync: () => around("sync", () => file.sync()),
-    stat: () => around("lookup", () => file.stat()),
+    stat: (options) => around("lookup", () => file.stat(options)),
+    label: label && ((attributes) => around("change", () => label.call(file, attributes))),
     close: () => around("close", () => file.close()),
   };
 }

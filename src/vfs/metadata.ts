@@ -27,6 +27,7 @@ import {
 } from "./extended-attributes.js";
 import { setAttribute } from "./ownership.js";
 import { clientName, clientPath, parentOf } from "./paths.js";
+import { isGone } from "./posix-errors.js";
 import { floorOf, toVfsStat } from "./posix-stat.js";
 
 /** DOS attributes and a creation time that was set: what Windows stores with a file and POSIX does not. */
@@ -42,7 +43,7 @@ export interface DosInfo {
   readonly archived: bigint | null;
 }
 
-const NO_DOS_INFO: DosInfo = { marks: 0, created: null, archived: null };
+export const NO_DOS_INFO: DosInfo = { marks: 0, created: null, archived: null };
 
 export const NAME = "user.holdfast.marks";
 const BYTES = 4;
@@ -53,23 +54,23 @@ const NO_TIME = -(2n ** 63n);
 const TIME_MAX = 2n ** 63n - 1n;
 const TICKS_PER_MS = 10_000n;
 
-/** DOS attributes in an extended attribute, which the file takes along and every node sees. They are never cached: any node may set them. */
+/** "entry": a name in a directory, where no link is followed. "pinned": that of a descriptor; a read throws if its file is gone. */
+type NameKind = "entry" | "pinned";
+
+const GET = { entry: "getOwn", pinned: "get" } as const;
+
+/** DOS attributes in an extended attribute, which the file takes along and every node sees. */
 export interface InodeMetadata {
-  /**
-   * Of the entry itself, without following a link. For listings, which one file must not fail: none if they
-   * cannot be read.
-   */
-  read(path: string): DosInfo;
+  /** For listings, which one file must not fail: none if they cannot be read. */
+  read(path: string, kind?: NameKind): DosInfo;
   /** The same; throws where the storage fails. */
-  readLater(path: string): Promise<DosInfo>;
-  /** The same of the file that is open under this name. */
-  readOpen(name: string): Promise<DosInfo>;
+  readLater(path: string, kind?: NameKind): Promise<DosInfo>;
   /** Of the file that is open under this name; what `change` does not name stays. Storage without attributes goes on without. */
   change(name: string, change: Partial<DosInfo>): Promise<void>;
   /** The same for the read-only attribute of a file whose mode lets the node write. */
   markReadOnly(name: string, readOnly: boolean): Promise<void>;
-  /** No link is followed. Null: it has none. */
-  readDescriptor(path: string): Promise<Uint8Array | null>;
+  /** Null: it has none. */
+  readDescriptor(path: string, kind?: NameKind): Promise<Uint8Array | null>;
   writeDescriptor(name: string, value: Uint8Array): Promise<void>;
 }
 
@@ -103,19 +104,24 @@ function metadataIn(system: ExtendedAttributes, readsSamba: boolean): InodeMetad
     });
   };
   return {
-    read(path) {
+    read(path, kind = "entry") {
+      const how = `${GET[kind]}Sync` as const;
       try {
-        const own = system.getOwnSync(path, NAME, BYTES_MAX);
+        const own = system[how](path, NAME, BYTES_MAX);
         if (own !== null || !readsSamba) return decoded(own);
-        return decodeSambaDosInfo(system.getOwnSync(path, SAMBA_NAME, SAMBA_BYTES_MAX));
-      } catch {
+        return decodeSambaDosInfo(system[how](path, SAMBA_NAME, SAMBA_BYTES_MAX));
+      } catch (error) {
+        if (kind === "pinned" && isGone(error)) throw error;
         return NO_DOS_INFO;
       }
     },
-    readLater: (path) => readBy("getOwn", path).catch(orNone),
-    readOpen: (name) => readBy("get", name).catch(orNone),
-    readDescriptor: async (path) =>
-      (await readLarge(system, path, NTACL)) ?? (await readLarge(system, path, SAMBA_NTACL)),
+    readLater: (path, kind = "entry") =>
+      readBy(GET[kind], path).catch((error: unknown) => {
+        if (kind === "pinned" && isGone(error)) throw error;
+        return orNone(error);
+      }),
+    readDescriptor: async (path, kind = "entry") =>
+      (await readLarge(system, path, kind, NTACL)) ?? (await readLarge(system, path, kind, SAMBA_NTACL)),
     writeDescriptor: (name, value) => storeAttribute(system, name, NTACL, Buffer.from(value)),
     change: (name, change) => update(name, () => change),
     markReadOnly: (name, readOnly) =>
@@ -163,10 +169,15 @@ export async function storeAttribute(
 /** Most descriptors fit, and a buffer for the largest would have to be allocated at each open. */
 const USUAL_DESCRIPTOR_BYTES = 1024;
 
-function readLarge(system: ExtendedAttributes, path: string, attribute: string): Promise<Buffer | null> {
-  return system.getOwn(path, attribute, USUAL_DESCRIPTOR_BYTES).catch((error: unknown) => {
+function readLarge(
+  system: ExtendedAttributes,
+  path: string,
+  kind: NameKind,
+  attribute: string,
+): Promise<Buffer | null> {
+  return system[GET[kind]](path, attribute, USUAL_DESCRIPTOR_BYTES).catch((error: unknown) => {
     if (errnoOf(error) !== "ERANGE") throw error;
-    return system.getOwn(path, attribute);
+    return system[GET[kind]](path, attribute);
   });
 }
 

@@ -1,6 +1,7 @@
 import {
   type BigIntStats,
   close,
+  constants,
   fchmod,
   fdatasync,
   fstat,
@@ -19,6 +20,10 @@ import { pieceOf } from "../wire/piece.js";
 
 /** Not in node:fs: a descriptor that only names a place. It needs no permission to read, and opens no device. */
 export const O_PATH = 0o10000000;
+/** `/proc/self/fd/N` then leads to that very inode, whatever becomes of its name. */
+export const PIN_FLAGS = O_PATH | constants.O_NOFOLLOW;
+/** How often a stat pins a name whose file is gone a moment later. */
+export const PINS_MAX = 8;
 
 function promised<T = void>(call: (done: (error: Error | null, result?: T) => void) => void): Promise<T> {
   return new Promise((resolve, reject) =>

@@ -88,6 +88,11 @@ export function isStale(thrown: unknown): boolean {
   return errno === "ESTALE" || errno === "EBADF" || errno === "EBADFD" || DISCONNECTED.has(errno);
 }
 
+/** On network storage a descriptor does not keep a file that another host removes or replaces. */
+export function isGone(thrown: unknown): boolean {
+  return errnoOf(thrown) === "ENOENT" || errnoOf(thrown) === "ESTALE";
+}
+
 /** What the operating system said, as a file status; `what` names the operation and the path for people. */
 export function fileError(thrown: unknown, what: string): HoldfastError {
   if (thrown instanceof HoldfastError) return thrown;

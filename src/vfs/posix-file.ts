@@ -1,11 +1,22 @@
 import { type BigIntStats, constants, fstatSync } from "node:fs";
 import type { DirectIo } from "./direct-io.js";
 import type { Read } from "./fuse-reads.js";
-import type { CachedReads, FileAttributes, SparseFile, VfsFile, VfsStat } from "./api.js";
+import type {
+  CachedReads,
+  FileAttributes,
+  SparseFile,
+  StatOptions,
+  VfsAttributes,
+  VfsFile,
+  VfsStat,
+} from "./api.js";
 import type { SetTimes } from "./exact-times.js";
+import { extendedAttributes } from "./extended-attributes.js";
+import { inodeMetadata, NO_DOS_INFO, withDosInfo } from "./metadata.js";
 import * as calls from "./posix-calls.js";
 import { errnoOf } from "../wire/errno.js";
 import { fileError, isStale } from "./posix-errors.js";
+import { isReadOnlyMode, setLabels, withPosix } from "./posix-labels.js";
 import { allocatedBytes, toVfsStat } from "./posix-stat.js";
 import { dataRanges, punchHole, reserve } from "./sparse.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
@@ -45,7 +56,7 @@ export class PosixFile implements VfsFile {
   private readonly readFd: Read;
   /** A second descriptor of the file, which uses the page cache. */
   private cachedFd: Promise<number> | null = null;
-  private sizeAtOpen: number | undefined;
+  private statsAtOpen: BigIntStats | undefined;
   private closed = false;
   private onClosed: (() => void) | undefined;
   /** An fsync of the data alone might leave them behind. */
@@ -92,7 +103,7 @@ export class PosixFile implements VfsFile {
   }
 
   read(offset: number, length: number): Promise<Uint8Array> {
-    return this.run("read", () => this.readFd(offset, length, this.sizeAtOpen));
+    return this.run("read", () => this.readFd(offset, length, Number(this.statsAtOpen?.size ?? 0)));
   }
 
   write(offset: number, data: Uint8Array): Promise<void> {
@@ -126,13 +137,31 @@ export class PosixFile implements VfsFile {
     }
   }
 
-  stat(): Promise<VfsStat> {
-    return this.run("stat", () => this.stats().then(toVfsStat));
+  stat(options?: StatOptions): Promise<VfsStat> {
+    const shown = (stats: BigIntStats) =>
+      options?.posix ? withPosix(toVfsStat(stats), stats, {}) : toVfsStat(stats);
+    return this.run("stat", () => this.stats().then(shown));
+  }
+
+  label(attributes: VfsAttributes): Promise<VfsStat> {
+    this.guard.check();
+    this.attributesSet = true;
+    return this.run("set attributes of", async () => {
+      const name = `/proc/self/fd/${this.fd}`;
+      const made = this.statsAtOpen ?? (await this.stats());
+      const labels = await setLabels(await extendedAttributes(), name, made, attributes, false, true);
+      const mode = attributes.labels?.mode;
+      const metadata = mode !== undefined && isReadOnlyMode(mode) ? await inodeMetadata() : null;
+      await metadata?.markReadOnly(name, true);
+      const dosInfo = (await metadata?.readLater(name, "pinned")) ?? NO_DOS_INFO;
+      const stats = await this.stats();
+      return withPosix(withDosInfo(toVfsStat(stats), dosInfo), stats, labels);
+    });
   }
 
   async stats(): Promise<BigIntStats> {
     const stats = this.isLocal ? fstatSync(this.fd, { bigint: true }) : await calls.statFd(this.fd);
-    this.sizeAtOpen ??= Number(stats.size);
+    this.statsAtOpen ??= stats;
     if (!this.closed) this.onClosed ??= this.onOpen?.(stats.ino);
     return stats;
   }

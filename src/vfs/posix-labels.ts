@@ -11,6 +11,7 @@ import type { PosixLabels, VfsAttributes, VfsStat } from "./api.js";
 import { type ExtendedAttributes, isUnsupported } from "./extended-attributes.js";
 import { storeAttribute, UNREADABLE } from "./metadata.js";
 import { withoutSetId } from "./ownership.js";
+import { isGone } from "./posix-errors.js";
 import { allocatedBytes, floorOf, ticksOf } from "./posix-stat.js";
 
 export const LABELS = "user.holdfast.posix";
@@ -69,23 +70,25 @@ export function withPosix(stat: VfsStat, stats: BigIntStats, labels: PosixLabels
   return { ...stat, posix };
 }
 
-/** Of the entry itself, without following a link. */
+/** Of the file that is pinned under this name. Throws if it is gone. */
 export async function readLabels(system: ExtendedAttributes | null, name: string): Promise<PosixLabels> {
-  return decodeLabels(await system?.getOwn(name, LABELS, BYTES).catch(orNone));
+  return decodeLabels(await system?.get(name, LABELS, BYTES).catch(orNone));
 }
 
 /** The same for a worker thread; none if they cannot be read. */
 export function readLabelsSync(system: ExtendedAttributes | null, name: string): PosixLabels {
   try {
-    return decodeLabels(system?.getOwnSync(name, LABELS, BYTES));
-  } catch {
+    return decodeLabels(system?.getSync(name, LABELS, BYTES));
+  } catch (error) {
+    if (isGone(error)) throw error;
     return {};
   }
 }
 
 /**
  * Changes the POSIX attributes of the file or directory that is open under this name. The caller sets the read-only attribute. A
- * share's root keeps its mode on the storage: that decides which of the hosts' local users reach the share.
+ * share's root keeps its mode on the storage: that decides which of the hosts' local users reach the share. Returns the labels
+ * that the file has now.
  */
 export async function setLabels(
   system: ExtendedAttributes | null,
@@ -93,7 +96,8 @@ export async function setLabels(
   stats: BigIntStats,
   { labels: asked = {}, needsOwner }: VfsAttributes,
   isRoot = false,
-): Promise<void> {
+  isNew = false,
+): Promise<PosixLabels> {
   const directory = stats.isDirectory();
   // Not stored either: a node of an earlier release would show the bits.
   const wanted = { ...asked, mode: asked.mode && withoutSetId(asked.mode, directory) };
@@ -106,7 +110,7 @@ export async function setLabels(
     uid: Number(stats.uid),
     gid: Number(stats.gid),
   };
-  const before = decodeLabels(await system?.get(name, LABELS, BYTES).catch(orNone));
+  const before = isNew ? {} : await readLabels(system, name);
   const after = { ...before };
   for (const field of FIELDS)
     if (wanted[field] !== undefined)
@@ -117,7 +121,10 @@ export async function setLabels(
       ErrorCode.NOT_SUPPORTED,
       "another owner is kept in an extended attribute, and this share has none",
     );
-  if (mode !== undefined) await changeMode(name, stats, mode);
+  // Otherwise even a chmod to the same mode has to raise the ctime.
+  const hasMode = isNew && mode === Number(stats.mode & 0o7777n);
+  if (mode !== undefined && !hasMode) await changeMode(name, stats, mode);
+  return isKept ? after : before;
 }
 
 /** False: the storage has no extended attributes. */
@@ -143,7 +150,7 @@ async function changeMode(name: string, stats: BigIntStats, mode: number): Promi
 }
 
 function orNone(error: unknown): null {
-  if (UNREADABLE.has(errnoOf(error))) return null;
+  if (UNREADABLE.has(errnoOf(error)) && !isGone(error)) return null;
   throw error;
 }
 

@@ -1,4 +1,5 @@
 import { type BigIntStats, lstatSync } from "node:fs";
+import { limits } from "../wire/limits.js";
 import type { VfsStat } from "./api.js";
 
 const NS_PER_MS = 1_000_000n;
@@ -45,6 +46,14 @@ export function ticksOf(ns: bigint): number {
 /** The reverse: a time in nanoseconds. */
 export function nsOf(ms: number, ticks = 0): bigint {
   return BigInt(ms) * NS_PER_MS + BigInt(ticks) * NS_PER_TICK;
+}
+
+const NS_PER_S = 1_000_000_000n;
+const SETTLES_AFTER_NS = nsOf(limits.clockOffsetMsMax + limits.storageTickMsMax);
+
+/** From this time on, a change at any host raises this ctime. Some file systems keep whole seconds. */
+export function settlesAt(changedNs: bigint): bigint {
+  return changedNs + SETTLES_AFTER_NS + (changedNs % NS_PER_S === 0n ? NS_PER_S : 0n);
 }
 
 const BLOCK_BYTES = 4096;

@@ -33,21 +33,21 @@ import { copyContent } from "./direct-io.js";
 import { type Entry, openEntries } from "./directory-entries.js";
 import { exactTimes, type SetTimes } from "./exact-times.js";
 import { extendedAttributes } from "./extended-attributes.js";
-import { changeOf, type InodeMetadata, inodeMetadata, withDosInfo, versionAt } from "./metadata.js";
+import { changeOf, type InodeMetadata, inodeMetadata, versionAt } from "./metadata.js";
 import { adopt, checkDirectory, isForeign, openWritable, setReadOnly, setTimesIfOwner } from "./ownership.js";
 import { linuxCalls } from "./linux-calls.js";
 import { page } from "./sorted-parts.js";
-import { fullSync, O_PATH, openFd, statFd, withFd } from "./posix-calls.js";
+import { fullSync, openFd, PIN_FLAGS, statFd, withFd } from "./posix-calls.js";
 import { errnoOf } from "../wire/errno.js";
-import { fileError, placeOf } from "./posix-errors.js";
+import { fileError, isGone, placeOf } from "./posix-errors.js";
 import { PosixFile, SyncGuard } from "./posix-file.js";
-import { isReadOnlyMode, readLabels, setLabels, withPosix } from "./posix-labels.js";
-import { toVfsStat } from "./posix-stat.js";
+import { isReadOnlyMode, setLabels } from "./posix-labels.js";
 import { checkKind, linkRejected, PosixWalk } from "./posix-walk.js";
 import { isServed, servedName, servedNames } from "./served-names.js";
 import type { SnapshotPattern } from "./snapshot-pattern.js";
 import { SnapshotGuard, snapshotName } from "./snapshots.js";
 import { isSpecial, makeSpecialFile, setOwner, withOwner } from "./special-files.js";
+import { StatReader } from "./stat-reader.js";
 import { StatThread } from "./stat-thread.js";
 
 const OPEN_FLAGS = constants.O_NOFOLLOW | constants.O_NONBLOCK | constants.O_NOCTTY;
@@ -73,6 +73,7 @@ export class PosixVfs implements Vfs {
     private readonly extended: InodeMetadata | null,
     private readonly snapshots: SnapshotGuard,
     private readonly options: PosixOptions,
+    private readonly reader: StatReader,
     private readonly stats = new StatThread(),
     /** How many descriptors each file has. */
     private readonly openInodes = new Map<bigint, number>(),
@@ -90,10 +91,19 @@ export class PosixVfs implements Vfs {
   ): Promise<PosixVfs> {
     const walk = await PosixWalk.open(root);
     try {
-      const name = snapshotName(await mountOf((await walk.place()).mountId));
-      const snapshots = new SnapshotGuard(name, options.snapshots);
+      const mount = await mountOf((await walk.place()).mountId);
+      const snapshots = new SnapshotGuard(snapshotName(mount), options.snapshots);
       const extended = await inodeMetadata(options.readsSamba);
-      return new PosixVfs(walk, new SyncGuard(onFailure), await exactTimes(), extended, snapshots, options);
+      const reader = new StatReader(extended, walk.device, mount);
+      return new PosixVfs(
+        walk,
+        new SyncGuard(onFailure),
+        await exactTimes(),
+        extended,
+        snapshots,
+        options,
+        reader,
+      );
     } catch (error) {
       await walk.close();
       throw fileError(error, root);
@@ -101,17 +111,10 @@ export class PosixVfs implements Vfs {
   }
 
   async stat(path: string, options?: StatOptions): Promise<OwnedStat | null> {
-    const what = placeOf(path);
     try {
-      return await this.lookup(path, what, async (name) => {
-        const stats = await lstat(name, { bigint: true });
-        checkKind(stats, this.walk.device, what, options?.posix);
-        const [marked, descriptor] = await Promise.all([
-          this.withMetadata(name, stats, options, path === ""),
-          // After a failure the caller asks again, and gets the error.
-          options?.withDescriptor ? this.extended?.readDescriptor(name).catch(() => undefined) : undefined,
-        ]);
-        const whole = descriptor === undefined ? marked : copyOf(marked, { descriptor });
+      return await this.lookup(path, placeOf(path), async (name) => {
+        const { stats, stat: read } = await this.reader.read(name, path, options);
+        const whole = isSpecial(read) && !options?.bare ? await withOwner(this, read) : read;
         const stat: VfsStat = this.openInodes.has(stats.ino) ? copyOf(whole, { openHere: true }) : whole;
         return isForeign(stats) ? { ...stat, foreign: true } : stat;
       });
@@ -326,9 +329,12 @@ export class PosixVfs implements Vfs {
     options?: ListOptions,
   ): Promise<readonly (VfsStat | null)[]> {
     return this.inDirectory(path, placeOf(path), async (directory) => {
-      const stats = await (names.length > (this.stats.isReady ? 1 : FEW)
-        ? this.statInThread(directory, names, options)
-        : this.statEach(directory, names, options));
+      const found = await (names.length > (this.stats.isReady ? 1 : FEW)
+        ? this.stats.ask(directory, names, this.walk.device, this.options.readsSamba, options?.posix)
+        : this.statEach(directory, path, names, options));
+      const stats: (VfsStat | null)[] = [];
+      for (const stat of found)
+        stats.push(stat && isSpecial(stat) ? await withOwner(this, stat).catch(() => stat) : stat);
       // One entry that fails is left out. If the directory cannot be searched, or its mount has failed, it must not pass for empty.
       if (stats.includes(null)) await lstat(directory);
       // A client may have chosen the names.
@@ -338,36 +344,24 @@ export class PosixVfs implements Vfs {
     });
   }
 
-  private async statInThread(
-    directory: string,
-    names: readonly string[],
-    options?: ListOptions,
-  ): Promise<(VfsStat | null)[]> {
-    const found = await this.stats.ask(
-      directory,
-      names,
-      this.walk.device,
-      this.options.readsSamba,
-      options?.posix,
-    );
-    const stats: (VfsStat | null)[] = [];
-    for (const stat of found)
-      stats.push(stat && isSpecial(stat) ? await withOwner(this, stat).catch(() => stat) : stat);
-    return stats;
-  }
-
   /** One after the other: a call into a share counts as one thread of the pool. */
   private async statEach(
     directory: string,
+    path: string,
     names: readonly string[],
     options?: ListOptions,
   ): Promise<(VfsStat | null)[]> {
     const stats: (VfsStat | null)[] = [];
     for (const name of names) {
-      const at = `${directory}/${name}`;
-      const found = await servedStat(at, this.walk.device, options?.posix);
-      const read = (bare: boolean) => found && this.withMetadata(at, found, { ...options, bare });
-      stats.push(await Promise.resolve(read(false)).catch(() => read(true)));
+      const read = (bare: boolean) =>
+        this.reader.read(`${directory}/${name}`, path === "" ? name : `${path}/${name}`, {
+          ...options,
+          bare,
+        });
+      const found = await read(false).catch((error: unknown) =>
+        isGone(error) ? null : read(true).catch(() => null),
+      );
+      stats.push(found?.stat ?? null);
     }
     return stats;
   }
@@ -402,9 +396,9 @@ export class PosixVfs implements Vfs {
     const what = placeOf(path);
     this.snapshots.check(path, what);
     const { walk, close } = await this.walk.anchoredAt(path, what);
-    const { guard, setTimes, extended, snapshots, options, stats, openInodes } = this;
+    const { guard, setTimes, extended, snapshots, options, reader, stats, openInodes } = this;
     return {
-      vfs: new PosixVfs(walk, guard, setTimes, extended, snapshots, options, stats, openInodes),
+      vfs: new PosixVfs(walk, guard, setTimes, extended, snapshots, options, reader, stats, openInodes),
       close,
     };
   }
@@ -439,22 +433,6 @@ export class PosixVfs implements Vfs {
       if (error instanceof HoldfastError && errnoOf(error.cause) === "ENOMEM") return attempt();
       throw error;
     });
-  }
-
-  private withMetadata(
-    name: string,
-    stats: BigIntStats,
-    options?: StatOptions,
-    isRoot = false,
-  ): VfsStat | Promise<VfsStat> {
-    const plain = toVfsStat(stats);
-    if (!options?.bare && !stats.isFile() && !stats.isDirectory())
-      return withOwner(this, withPosix(plain, stats, {}));
-    if (options?.bare || this.extended === null) return options?.posix ? withPosix(plain, stats, {}) : plain;
-    const marked = this.extended.readLater(name).then((info) => withDosInfo(plain, info));
-    if (!options?.posix) return marked;
-    const labels = extendedAttributes().then((system) => readLabels(system, name));
-    return Promise.all([marked, labels]).then(([stat, read]) => withPosix(stat, stats, read, isRoot));
   }
 
   private async inDirectory<T>(path: string, what: string, use: (name: string) => Promise<T>): Promise<T> {
@@ -492,7 +470,7 @@ export class PosixVfs implements Vfs {
     allowsSpecial = false,
   ): Promise<T> {
     return this.at(path, what, (name) =>
-      withFd(openFd(name, O_PATH | constants.O_NOFOLLOW), async (fd) => {
+      withFd(openFd(name, PIN_FLAGS), async (fd) => {
         const stats = await statFd(fd);
         checkKind(stats, this.walk.device, what, allowsSpecial);
         return use(`/proc/self/fd/${fd}`, stats);
@@ -531,17 +509,3 @@ const FEW = 16;
 
 /** Things that `unlisted` tells of. */
 const UNLISTED_SHOWN = 3;
-
-async function servedStat(
-  name: string,
-  device: bigint,
-  allowsSpecial?: boolean,
-): Promise<BigIntStats | null> {
-  try {
-    const stats = await lstat(name, { bigint: true });
-    checkKind(stats, device, name, allowsSpecial);
-    return stats;
-  } catch {
-    return null;
-  }
-}

@@ -241,7 +241,8 @@ export class PosixWalk {
     const components = rest.split("/");
     try {
       const { openCached, openBeneath } = this.share.linux;
-      let fd = openCached?.(at.fd, rest) ?? -1;
+      // Where the page cache cannot be trusted, the mount caches no names either.
+      let fd = openCached !== null && this.direct === null ? openCached(at.fd, rest) : -1;
       if (fd < 0 && components.length > 1 && openBeneath !== null) fd = await openBeneath(at.fd, rest);
       if (fd >= 0) return new Descriptor(fd, this.share.root);
       // Step by step, also to learn which component is in the way.

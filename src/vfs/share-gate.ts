@@ -195,7 +195,12 @@ class ShareGate {
   private file(path: string, opened: VfsFile): VfsFile {
     const file = interceptFile(opened, (kind, run) => this.run({ kind, path, isOpen: true }, null, run));
     if (!this.root.numbersAlone()) return file;
-    return { ...file, stat: async () => this.withAgreedId(await file.stat()) };
+    const { label } = file;
+    return {
+      ...file,
+      stat: async (options) => this.withAgreedId(await file.stat(options)),
+      label: label && (async (attributes) => this.withAgreedId(await label(attributes))),
+    };
   }
 
   private withAgreedId(stat: VfsStat): VfsStat {

@@ -3,10 +3,13 @@
  * third of what the same calls cost there, and holds up no other call, however long the share takes to
  * respond.
  */
-import { type BigIntStats, lstatSync } from "node:fs";
+import { type BigIntStats, closeSync, fstatSync, lstatSync, openSync } from "node:fs";
 import { parentPort } from "node:worker_threads";
+import type { VfsStat } from "./api.js";
 import { extendedAttributes } from "./extended-attributes.js";
 import { inodeMetadata, withDosInfo } from "./metadata.js";
+import { PIN_FLAGS, PINS_MAX } from "./posix-calls.js";
+import { isGone } from "./posix-errors.js";
 import { readLabelsSync, withPosix } from "./posix-labels.js";
 import { toVfsStat } from "./posix-stat.js";
 import { isServed } from "./served-names.js";
@@ -17,21 +20,37 @@ parentPort?.on("message", (question: StatQuestion) => void statAll(question));
 async function statAll({ directory, names, device, readsSamba, posix }: StatQuestion): Promise<void> {
   const metadata = await inodeMetadata(readsSamba);
   const system = await extendedAttributes();
+  const describe: Describe = (name, found) => {
+    if (!isServed(found, posix) || found.dev !== device) return null;
+    const plain = toVfsStat(found);
+    if (!found.isFile() && !found.isDirectory()) return withPosix(plain, found, {});
+    const stat = metadata ? withDosInfo(plain, metadata.read(name, posix ? "pinned" : "entry")) : plain;
+    return posix ? withPosix(stat, found, readLabelsSync(system, name)) : stat;
+  };
   const stats = names.map((entry) => {
     const name = `${directory}/${entry}`;
-    const found = statOf(name, device, posix);
-    if (found === null) return null;
-    const stat = metadata ? withDosInfo(toVfsStat(found), metadata.read(name)) : toVfsStat(found);
-    return posix ? withPosix(stat, found, readLabelsSync(system, name)) : stat;
+    try {
+      return posix ? pinned(name, describe) : describe(name, lstatSync(name, { bigint: true }));
+    } catch {
+      return null;
+    }
   });
   parentPort?.postMessage({ stats } satisfies StatResponse);
 }
 
-function statOf(name: string, device: bigint, posix: boolean): BigIntStats | null {
-  try {
-    const stats = lstatSync(name, { bigint: true });
-    return isServed(stats, posix) && stats.dev === device ? stats : null;
-  } catch {
-    return null;
+type Describe = (name: string, stats: BigIntStats) => VfsStat | null;
+
+/** As in `StatReader`: the owner has to be that of the very inode. */
+function pinned(name: string, describe: Describe): VfsStat | null {
+  for (let tries = 0; tries < PINS_MAX; tries++) {
+    const fd = openSync(name, PIN_FLAGS);
+    try {
+      return describe(`/proc/self/fd/${fd}`, fstatSync(fd, { bigint: true }));
+    } catch (error) {
+      if (!isGone(error)) throw error;
+    } finally {
+      closeSync(fd);
+    }
   }
+  return null;
 }

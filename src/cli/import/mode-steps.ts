@@ -72,7 +72,7 @@ export async function examine(parts: StepParts, entry: Entry, isRoot: boolean): 
     // Between two steps the read-only attribute may not fit the mode yet.
     if (labels.mode === stat.mode) return found(stat.mode, labels);
     return found(
-      shownMode(withDosInfo(stat, await metadata.readOpen(entry.name)), labels.mode, isRoot),
+      shownMode(withDosInfo(stat, await metadata.readLater(entry.name, "pinned")), labels.mode, isRoot),
       labels,
     );
   }

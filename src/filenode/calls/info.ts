@@ -6,7 +6,7 @@ import { access } from "../../wire/access.js";
 import { Attribute } from "../../wire/attributes.js";
 import type { NodeCore } from "../core.js";
 import { permissionsOn, resolve, type Resolved, resolveShare } from "../resolve.js";
-import { fileInfo, observed } from "../files/handles.js";
+import { descriptor, fileInfo, observed } from "../files/handles.js";
 import { checkDeletable } from "../../vfs/permissions.js";
 import { modeOf } from "../commit/policy.js";
 import { deletePendingCommitted } from "../commit/sole.js";
@@ -34,6 +34,11 @@ export async function statCall(core: NodeCore, call: Call, request: v1.IStatRequ
     const handle = handleOf(call.session, request.handle);
     const parts = request.descriptor ? request.descriptorParts || ACCESS_PARTS : 0;
     const query = async (): Promise<Reply> => {
+      const bare =
+        request.sizeAndTimes && call.session.record.posix && handle.file !== null
+          ? await (await descriptor(core, handle)).stat({ posix: true })
+          : null;
+      if (bare?.posix) return { stat: { info: fileInfo(handle.path, bare) } };
       if (parts & Part.SACL) needAccess(handle, "readAuditList");
       const { path, stat } = await mustLocate(core, handle);
       const info = fileInfo(path, stat);
@@ -69,11 +74,9 @@ async function statByPath(core: NodeCore, call: Call, request: v1.IStatRequest):
   if (request.maximalAccess) reply.maximalAccess = await maximalAccess(core, call, resolved, stat);
   const { share, vfs, path } = resolved;
   if (stat.posix?.symlink && request.linkTarget) reply.linkTarget = await linkTarget(resolved, stat);
-  if (
-    stat.posix &&
-    stat.directory &&
-    (await core.directoryIndexOf(share).add(vfs, [{ path, stat }])).size > 0
-  )
+  // A caller that names the id was told it before.
+  const tellsId = stat.posix && stat.directory && !call.expected?.fileId;
+  if (tellsId && (await core.directoryIndexOf(share).add(vfs, [{ path, stat }])).size > 0)
     throw changedMeanwhile(path);
   core.admitReply(call.session);
   return { stat: reply };

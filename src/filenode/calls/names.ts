@@ -39,12 +39,24 @@ export function renameCall(core: NodeCore, call: Call, request: v1.IRenameReques
       })),
     );
   }
-  return byPath(core, call, request, DELETES, async ({ vfs, share, path, stat }) => {
+  return renameByPath(core, call, request, newName);
+}
+
+async function renameByPath(
+  core: NodeCore,
+  call: Call,
+  request: v1.IRenameRequest,
+  newName: ReturnType<typeof newNameOf>,
+): Promise<Reply> {
+  let renamedFileId = "";
+  const reply = await byPath(core, call, request, DELETES, async ({ vfs, share, path, stat, parentStat }) => {
     const source = existing(call, path, stat);
+    renamedFileId = source === null || source.directory ? "" : source.fileId;
     const target = await newName({
       vfs,
       share,
       path,
+      parentStat,
       fileId: source?.fileId ?? "",
       directory: !!source?.directory,
       special: isSpecial(source),
@@ -59,6 +71,8 @@ export function renameCall(core: NodeCore, call: Call, request: v1.IRenameReques
       ...(target.asked ? { asked: { ...target.asked, path: request.path ?? "" } } : {}),
     };
   });
+  // A replay may have found another file at the old name.
+  return call.expected && !call.replay && renamedFileId !== "" ? { done: { renamedFileId } } : reply;
 }
 
 /** Gives a second name to an open file, or in a POSIX session to what a path names. */
@@ -124,7 +138,7 @@ async function newNameFor(
 }
 
 /** The file that gets a new name. */
-interface Source extends Pick<Resolved, "vfs" | "share" | "path"> {
+interface Source extends Pick<Resolved, "vfs" | "share" | "path" | "parentStat"> {
   readonly fileId: string;
   readonly directory: boolean;
   /** It has no descriptor of its own. */

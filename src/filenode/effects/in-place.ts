@@ -5,7 +5,7 @@
  * have had its response, and have written.
  */
 import { closing } from "../../runtime/closing.js";
-import type { Vfs, VfsAttributes, VfsStat } from "../../vfs/api.js";
+import type { Vfs, VfsAttributes, VfsFile, VfsStat } from "../../vfs/api.js";
 import { collision, expectIdentity } from "../../vfs/names.js";
 import { parentOf } from "../../vfs/paths.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
@@ -38,13 +38,20 @@ export async function createInPlace(vfs: Vfs, effect: Effect, how: EffectRun): P
   const found = how === "resolve" ? await vfs.stat(effect.path) : null;
   if (found !== null && found.directory !== directory) throw collision(effect.path);
 
-  const finish = async (stat: VfsStat, fsync?: () => Promise<void>): Promise<EffectOutcome> => {
+  const finish = async (stat: VfsStat, file?: Pick<VfsFile, "sync" | "label">): Promise<EffectOutcome> => {
     crashPoint(directory ? "mkdir.renamed" : "create.linked");
+    const labelling = attributes !== null && isOnlyLabels(attributes) ? file?.label?.(attributes) : undefined;
+    const labelled = labelling && (await orUndo(vfs, effect, stat, false, labelling));
     // Setting attributes includes an fsync.
-    if (attributes !== null) await setOrUndo(vfs, effect, attributes, stat, found !== null);
-    if (isDurable)
+    if (attributes !== null && !labelled) await setOrUndo(vfs, effect, attributes, stat, found !== null);
+    // No name may outlast a crash without its owner.
+    const syncsFile = labelled !== undefined || (isDurable && attributes === null);
+    if (syncsFile || isDurable)
       await orOutcomeUnknown(effect, () =>
-        Promise.all([attributes === null ? fsync?.() : undefined, vfs.syncDirectory(parentOf(effect.path))]),
+        Promise.all([
+          syncsFile ? file?.sync() : undefined,
+          isDurable ? vfs.syncDirectory(parentOf(effect.path)) : undefined,
+        ]),
       );
     crashPoint(directory ? "mkdir.synced" : "create.synced");
     return {
@@ -52,18 +59,23 @@ export async function createInPlace(vfs: Vfs, effect: Effect, how: EffectRun): P
       size: 0,
       directory,
       createAction: v1.CreateAction.CREATED,
-      stat: attributes === null && !effect.posix ? stat : undefined,
+      stat: effect.posix ? labelled : attributes === null ? stat : undefined,
     };
   };
 
-  if (found !== null) return directory ? finish(found) : finish(found, () => syncFile(vfs, effect.path));
+  if (found !== null)
+    return directory ? finish(found) : finish(found, { sync: () => syncFile(vfs, effect.path) });
   if (directory) {
     await vfs.makeDirectory(effect.path);
     return finish(await orOutcomeUnknown(effect, () => expectIdentity(vfs, effect.path)));
   }
   return closing(await vfs.create(effect.path), async (file) =>
-    finish(await orOutcomeUnknown(effect, () => file.stat()), () => file.sync()),
+    finish(await orOutcomeUnknown(effect, () => file.stat()), file),
   );
+}
+
+function isOnlyLabels(attributes: VfsAttributes): boolean {
+  return Object.keys(attributes).every((name) => name === "labels" || name === "needsOwner");
 }
 
 /** Gives a new name its attributes, or removes it again if it has no content. */
@@ -74,8 +86,18 @@ export async function setOrUndo(
   stat: Pick<VfsStat, "directory" | "size">,
   inherited: boolean,
 ): Promise<void> {
+  await orUndo(vfs, effect, stat, inherited, vfs.setAttributes(effect.path, attributes));
+}
+
+async function orUndo<T>(
+  vfs: Vfs,
+  effect: Effect,
+  stat: Pick<VfsStat, "directory" | "size">,
+  inherited: boolean,
+  setting: Promise<T>,
+): Promise<T> {
   try {
-    await vfs.setAttributes(effect.path, attributes);
+    return await setting;
   } catch (error) {
     if (outcomeClassOf(error) !== "recorded") throw error;
     // A node may change what a node has created, so this belongs to another program.

@@ -23,6 +23,8 @@ interface Entry {
 /** The same with its parent directory, which the caller has to close. */
 export interface Found extends Entry {
   readonly parent: OpenDirectory;
+  /** Of that open directory, if the lookup has needed it. */
+  readonly parentStat?: VfsStat | undefined;
 }
 
 /** One lookup. */

@@ -7,12 +7,10 @@
  */
 import { createHash } from "node:crypto";
 import type { Clock } from "../../runtime/api.js";
+import { settlesAt } from "../../vfs/posix-stat.js";
 import { fromBigInt, toBigInt, type v1 } from "../../wire/index.js";
-import { limits } from "../../wire/limits.js";
 
 const NS_PER_MS = 1_000_000n;
-const NS_PER_S = 1_000_000_000n;
-const SETTLES_AFTER_NS = BigInt(limits.clockOffsetMsMax + limits.storageTickMsMax) * NS_PER_MS;
 
 export class ChangeAttributes {
   /** Below a millisecond. It keeps the values of two nodes apart whose clocks show the same. */
@@ -30,22 +28,23 @@ export class ChangeAttributes {
   begin(): (infos: readonly v1.IFileInfo[]) => void {
     const beganNs = this.nowNs();
     return (infos) => {
-      const nowNs = this.nowNs() + this.ownNs;
-      this.last = nowNs > this.last ? nowNs : this.last + 1n;
+      const unsettled = this.unsettled();
       for (const { posix } of infos) {
         if (!posix) continue;
         const settledNs = settlesAt(toBigInt(posix.changedNs));
-        posix.change = fromBigInt(settledNs <= beganNs ? settledNs : this.last);
+        posix.change = fromBigInt(settledNs <= beganNs ? settledNs : unsettled);
       }
     };
+  }
+
+  /** The value of a file that has just changed. */
+  unsettled(): bigint {
+    const nowNs = this.nowNs() + this.ownNs;
+    this.last = nowNs > this.last ? nowNs : this.last + 1n;
+    return this.last;
   }
 
   private nowNs(): bigint {
     return BigInt(Math.floor(this.clock.wallMs())) * NS_PER_MS;
   }
-}
-
-/** Some file systems keep whole seconds. */
-function settlesAt(changedNs: bigint): bigint {
-  return changedNs + SETTLES_AFTER_NS + (changedNs % NS_PER_S === 0n ? NS_PER_S : 0n);
 }

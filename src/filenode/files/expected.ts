@@ -1,5 +1,5 @@
 /** The step of `resolve()` for clients that know files by id (semantics.md P8). */
-import type { StatOptions, Vfs } from "../../vfs/api.js";
+import type { StatOptions, Vfs, VfsStat } from "../../vfs/api.js";
 import { openDirectory } from "../../vfs/directory.js";
 import { ABSENT } from "../../vfs/names.js";
 import { errnoOf } from "../../wire/errno.js";
@@ -13,21 +13,29 @@ export interface Expected {
   readonly directoryId: string;
 }
 
+/** Stats a directory that is open in `vfs`. */
+export type StatParent = (vfs: Vfs, path: string) => Promise<VfsStat | null>;
+
 /** The directory that is checked is the one that stays open, whatever is renamed meanwhile. */
-export function findingExpected(vfs: Vfs, { fileId, directoryId }: Expected, options?: StatOptions): Find {
+export function findingExpected(
+  vfs: Vfs,
+  { fileId, directoryId }: Expected,
+  statParent: StatParent,
+  options?: StatOptions,
+): Find {
   return async (path) => {
     const orStale = (error: unknown): never => {
       throw isElsewhere(error) ? staleFileId(fileId || directoryId) : error;
     };
     const parent = await openDirectory(vfs, parentOf(path)).catch(orStale);
     try {
-      const idOfParent = async () =>
-        (await parent.vfs.stat(parentOf(path), { bare: true }).catch(orStale))?.fileId;
-      if (directoryId !== "" && directoryId !== (await idOfParent())) throw staleFileId(directoryId);
+      const parentStat =
+        directoryId === "" ? null : await statParent(parent.vfs, parentOf(path)).catch(orStale);
+      if (directoryId !== "" && directoryId !== parentStat?.fileId) throw staleFileId(directoryId);
       const found = parent.vfs.stat(path, options);
       const stat = await (fileId === "" ? found : found.catch(orStale));
       if (fileId !== "" && stat?.fileId !== fileId) throw staleFileId(fileId);
-      return { path, stat, parent };
+      return { path, stat, parent, parentStat: parentStat ?? undefined };
     } catch (error) {
       parent.close();
       throw error;

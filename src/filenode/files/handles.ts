@@ -225,7 +225,7 @@ function syncingName(handle: OpenHandle, file: VfsFile): VfsFile {
     write: (offset, data) => file.write(offset, data),
     truncate: (size) => file.truncate(size),
     setAttributes: (attributes) => file.setAttributes(attributes),
-    stat: () => file.stat(),
+    stat: (options) => file.stat(options),
     close: () => file.close(),
     sync: async () => {
       named ??= handle.vfs.syncDirectory(parentOf(handle.path)).catch(unlessNeedless);

@@ -185,6 +185,20 @@ export function readable(asked: readonly number[]): number[] {
   return asked.filter((bit) => NAMES.has(bit));
 }
 
+const SIZE_AND_TIMES: ReadonlySet<number> = new Set([
+  Attribute.change,
+  Attribute.size,
+  Attribute.space_used,
+  Attribute.time_access,
+  Attribute.time_metadata,
+  Attribute.time_modify,
+]);
+
+/** True for what Linux asks with each WRITE and CLOSE. */
+export function isSizeAndTimes(bits: readonly number[]): boolean {
+  return bits.every((bit) => SIZE_AND_TIMES.has(bit));
+}
+
 export function needsSpace(bits: readonly number[]): boolean {
   return bits.some(
     (bit) =>

@@ -144,6 +144,18 @@ export async function infoOf(compound: Compound, file: ShareFile): Promise<v1.IF
   return file.info ?? (await statOf(compound, file)).info ?? {};
 }
 
+/** The descriptor of an open tells these with one system call. The other fields may be wrong. */
+export async function sizeAndTimesOf(compound: Compound, file: ShareFile): Promise<v1.IFileInfo> {
+  const handle = file.handle ?? compound.server.paths.of(file)?.handle;
+  if (handle === undefined || file.info !== undefined) return infoOf(compound, file);
+  try {
+    return (await compound.call(file, { stat: { handle, sizeAndTimes: true } })).stat?.info ?? {};
+  } catch (thrown) {
+    if (!(thrown instanceof HoldfastError)) throw thrown;
+    return infoOf(compound, file);
+  }
+}
+
 export async function lookUp(compound: Compound, directory: ShareFile, name: string): Promise<ShareFile> {
   const { stat } = await atEntry(compound, directory, name, (stat, expected) =>
     compound.call(directory, { stat, expected }),

@@ -11,6 +11,8 @@ export interface Hint {
   readonly entries: readonly Entry[];
   /** Of a directory, for what is created in it. A client asks for its attributes before that. */
   labels?: v1.IPosixAttributes | undefined;
+  /** The open through which it was read or written last. The file node rejects it for any other client. */
+  handle?: v1.IHandleId | undefined;
 }
 
 const ENTRIES_MAX = 4;
@@ -29,6 +31,11 @@ export class Paths {
       this.hints.set(keyOf(file), { path: "", entries: [] });
     const hint = this.of(file);
     if (hint !== undefined) hint.labels = { mode: posix?.mode ?? 0, gid: posix?.gid ?? 0 };
+  }
+
+  used(file: ShareFile, handle: Hint["handle"]): void {
+    const hint = this.of(file);
+    if (hint !== undefined) hint.handle = handle;
   }
 
   /** True: the entry is new. */

@@ -87,7 +87,7 @@ export function processVfs(
     truncate: (size) => change("truncate", path, () => open.truncate(size)),
     setAttributes: (attributes) => change("setAttributes", path, () => open.setAttributes(attributes)),
     sync: () => through(() => (failsSync(path) ? Promise.reject(syncFailed(path)) : open.sync())),
-    stat: () => through(() => open.stat()),
+    stat: (options) => through(() => open.stat(options)),
     close: () => through(() => open.close()),
   });
   return {

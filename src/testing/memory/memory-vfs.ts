@@ -282,7 +282,7 @@ export class MemoryVfs implements Vfs {
           inode.modifiedTicks = attributes.modifiedTicks ?? 0;
         }),
       sync: () => this.run("sync", path, () => this.share.syncData(inode)),
-      stat: () => this.run("stat", path, () => statOf(inode)),
+      stat: (options) => this.run("stat", path, () => statOf(inode, options)),
       close: () => Promise.resolve(),
     };
   }

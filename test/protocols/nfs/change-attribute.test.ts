@@ -128,6 +128,19 @@ describe("NFS: the change attribute", () => {
     assert.equal(new Set([first.change, second.change, third, await listed()]).size, 4);
   });
 
+  it("comes with the size from an open file as from its name, to every client and after the close", async () => {
+    const b = await world.mount("b");
+    const file = await a.create("f");
+    await a.write(file, 0, "old");
+    const other = await TestClient.make(1).open(world.nodeOf("n2"));
+    await other.write(await other.openFile("f"), 0, "longer");
+    world.pass(SETTLED_MS);
+    const expected = { change: await changeOf(file.fh), size: 6 };
+    for (const client of [a, b]) assert.deepEqual(await client.on(file.fh, ops.sizeAndTimes), expected);
+    await a.close(file);
+    assert.deepEqual(await a.on(file.fh, ops.sizeAndTimes), expected);
+  });
+
   it("shows a write within the same second on storage that keeps whole seconds", async () => {
     storage.tickMs = 1000;
     const file = await a.create("f");

@@ -251,11 +251,11 @@ export class NfsTalker {
   }
 
   async close({ fh, stateid }: OpenFile): Promise<void> {
-    await this.must(ops.putfh(fh), ops.getattr, ops.close(stateid));
+    await this.must(ops.putfh(fh), ops.sizeAndTimes, ops.close(stateid));
   }
 
   async write({ fh, stateid }: OpenFile, offset: number, data: string | Buffer): Promise<void> {
-    await this.must(ops.putfh(fh), ops.write(stateid, offset, data), ops.getattr);
+    await this.must(ops.putfh(fh), ops.write(stateid, offset, data), ops.sizeAndTimes);
   }
 
   async read({ fh, stateid }: OpenFile): Promise<string> {

@@ -148,6 +148,23 @@ export const putfh = (filehandle: Buffer) => op("PUTFH", (to) => to.opaque(fileh
 export const getfh = op("GETFH", undefined, ATTRIBUTES.filehandle);
 export const lookup = (name: string | Buffer) => op("LOOKUP", (to) => to.opaque(Buffer.from(name)));
 export const getattr = op("GETATTR", (to) => writeBitmap(to, ASKED), attributes);
+/** What Linux asks with a WRITE and a CLOSE. */
+export const sizeAndTimes = op(
+  "GETATTR",
+  (to) =>
+    writeBitmap(to, [
+      Attribute.change,
+      Attribute.size,
+      Attribute.space_used,
+      Attribute.time_metadata,
+      Attribute.time_modify,
+    ]),
+  (from) => {
+    readBitmap(from);
+    const values = new XdrReader(from.opaque());
+    return { change: values.u64(), size: size(values) };
+  },
+);
 export const readlink = op("READLINK", undefined, text);
 export const commit = op("COMMIT", (to) => to.u64(0).u32(0), size);
 

@@ -3,6 +3,7 @@ import { fromBigInt, type v1 } from "../../../wire/index.js";
 import {
   Attribute,
   type Described,
+  isSizeAndTimes,
   needsSpace,
   readable,
   readBitmap,
@@ -14,7 +15,7 @@ import {
 } from "../attributes.js";
 import type { Compound, Operation } from "../compound.js";
 import { type NfsFile, PSEUDO_ROOT, type ShareFile } from "../filehandles.js";
-import { atPath, infoOf, statOf } from "../files.js";
+import { atPath, infoOf, sizeAndTimesOf, statOf } from "../files.js";
 import { digestOf } from "../ids.js";
 import { NfsError } from "../wire/status.js";
 import { type XdrReader, XdrWriter } from "../wire/xdr.js";
@@ -38,7 +39,7 @@ export async function describe(
   if (file === PSEUDO_ROOT) return { file, info: pseudoRootInfo(compound) };
   const asked = { space: { share: file.export.share } };
   const space = needsSpace(bits) ? (await compound.call(file, asked)).space : null;
-  return { file, info: await infoOf(compound, file), space };
+  return { file, info: await (isSizeAndTimes(bits) ? sizeAndTimesOf : infoOf)(compound, file), space };
 }
 
 /** Its change attribute follows the list of exports, and is equal at all nodes. */

@@ -24,6 +24,7 @@ async function through(compound: Compound, file: ShareFile, stateid: Stateid | n
   try {
     const response = await io(handle);
     file.handle = handle;
+    compound.server.paths.used(file, handle);
     return response;
   } catch (thrown) {
     if (use === OPEN4_SHARE_WRITE) await checkOpenMode(compound, file, handle, thrown);

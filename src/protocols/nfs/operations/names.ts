@@ -2,7 +2,7 @@
 import { ErrorCode } from "../../../wire/errors.js";
 import type { v1 } from "../../../wire/index.js";
 import { limits } from "../../../wire/limits.js";
-import { AT_CREATE, changeOf, readSettings, type Settings, writeBitmap } from "../attributes.js";
+import { AT_CREATE, readSettings, type Settings, writeBitmap } from "../attributes.js";
 import type { Compound, Operation } from "../compound.js";
 import { PSEUDO_ROOT, type ShareFile } from "../filehandles.js";
 import { atEntry, atPath, entryOf, infoOf, lookUp, readName } from "../files.js";
@@ -46,16 +46,11 @@ export async function afterwards<T>(read: Promise<T>): Promise<T | null> {
 }
 
 /** change_info4. It is not atomic, so the value before tells nothing, except that Linux takes a difference for a create. */
-export async function writeChangeInfo(
-  compound: Compound,
-  directory: ShareFile,
-  result: XdrWriter,
-  hasChanged = true,
-): Promise<void> {
-  const after = changeOf((await afterwards(infoOf(compound, directory))) ?? {});
+export function writeChangeInfo({ server }: Compound, result: XdrWriter): void {
+  const after = server.node.changeAttributeNow();
   result
     .bool(false)
-    .u64(hasChanged ? after - 1n : after)
+    .u64(after - 1n)
     .u64(after);
 }
 
@@ -69,11 +64,11 @@ export const create: Operation = async (compound, args, result) => {
   const { done } = await compound.change(directory, (send) =>
     atEntry(compound, directory, name, (at, expected) => send({ ...requestFor({ ...at, posix }), expected })),
   );
-  const [file] = await Promise.all([
-    // Another client may have renamed or removed it by now.
-    done?.created ? entryOf(compound, directory, name, done.created) : lookUp(compound, directory, name),
-    writeChangeInfo(compound, directory, result),
-  ]);
+  // Another client may have renamed or removed it by now.
+  const file = done?.created
+    ? entryOf(compound, directory, name, done.created)
+    : await lookUp(compound, directory, name);
+  writeChangeInfo(compound, result);
   compound.current = { file };
   writeBitmap(result, bitsAtCreate(settings));
 };
@@ -118,7 +113,7 @@ export const remove: Operation = async (compound, args, result) => {
       }),
     ),
   );
-  await writeChangeInfo(compound, directory, result);
+  writeChangeInfo(compound, result);
 };
 
 /** The saved filehandle, which has to be of the same share as the current one. */
@@ -133,7 +128,7 @@ export const rename: Operation = async (compound, args, result) => {
   const to = compound.shareFile("ROFS");
   const from = sourceOf(compound, to);
   const [name, newName] = [readName(args), readName(args)];
-  await compound.change(to, (send) =>
+  const { done } = await compound.change(to, (send) =>
     atEntry(compound, from, name, (at, expected) =>
       atEntry(compound, to, newName, ({ path: targetPath }) =>
         send({
@@ -144,8 +139,11 @@ export const rename: Operation = async (compound, args, result) => {
     ),
   );
   // The client keeps the file's handle, which has to lead to the new name.
-  await Promise.all([afterwards(lookUp(compound, to, newName)), writeChangeInfo(compound, from, result)]);
-  await writeChangeInfo(compound, from.fileId === to.fileId ? from : to, result);
+  if (done?.renamedFileId) entryOf(compound, to, newName, { fileId: done.renamedFileId });
+  else await afterwards(lookUp(compound, to, newName));
+  // Of the old directory, and of the new one.
+  writeChangeInfo(compound, result);
+  writeChangeInfo(compound, result);
 };
 
 export const link: Operation = async (compound, args, result) => {
@@ -160,9 +158,7 @@ export const link: Operation = async (compound, args, result) => {
       ),
     ),
   );
-  const [linked] = await Promise.all([
-    afterwards(lookUp(compound, directory, name)),
-    writeChangeInfo(compound, directory, result),
-  ]);
+  const linked = await afterwards(lookUp(compound, directory, name));
+  writeChangeInfo(compound, result);
   if (linked?.fileId === file.fileId) file.info = linked.info;
 };

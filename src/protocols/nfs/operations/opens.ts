@@ -3,7 +3,7 @@ import { access } from "../../../wire/access.js";
 import { ErrorCode, HoldfastError } from "../../../wire/errors.js";
 import { v1 } from "../../../wire/index.js";
 import { limits } from "../../../wire/limits.js";
-import { Attribute, readSettings, type Settings, writeBitmap } from "../attributes.js";
+import { Attribute, changeOf, readSettings, type Settings, writeBitmap } from "../attributes.js";
 import type { Compound, Operation, Send } from "../compound.js";
 import type { ShareFile } from "../filehandles.js";
 import { atEntry, atPath, entryOf, infoOf, lookUp, readName, symlinkOr } from "../files.js";
@@ -121,8 +121,11 @@ export const open: Operation = async (compound, args, result) => {
   const stateid = writeOpenStateid(compound, result, reply);
   if (stateid.seqid === 1 && compound.sequence?.attempt === "new")
     compound.client.lockStateids.opened(stateid.open);
-  if (creates) await writeChangeInfo(compound, current, result, isNew);
-  else result.bool(false).u64(0).u64(0);
+  if (isNew) writeChangeInfo(compound, result);
+  else {
+    const change = creates ? changeOf((await afterwards(infoOf(compound, current))) ?? {}) : 0n;
+    result.bool(false).u64(change).u64(change);
+  }
   result.u32(OPEN4_RESULT_LOCKTYPE_POSIX | OPEN4_RESULT_PRESERVE_UNLINKED);
   writeBitmap(result, bits).u32(OPEN_DELEGATE_NONE);
 };
@@ -206,6 +209,7 @@ export const openDowngrade: Operation = async (compound, args, result) => {
 export const close: Operation = async (compound, args, result) => {
   args.u32();
   const { file, open, named } = await openOf(compound, args);
+  compound.server.paths.used(file, undefined);
   await compound.change(file, (send) => send({ close: { ...named, briefly: true } }));
   compound.client.lockStateids.closed(open);
   file.handle = undefined;
