@@ -3,6 +3,7 @@ import type { Entry } from "../../filenode/api.js";
 import { ErrorCode, HoldfastError, isTooLong } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
+import { baseName, parentOf } from "../../wire/paths.js";
 import type { Compound } from "./compound.js";
 import type { ShareFile } from "./filehandles.js";
 import { childPath } from "./paths.js";
@@ -173,14 +174,57 @@ export function entryOf(
   name: string,
   info: v1.IFileInfo,
 ): ShareFile {
+  const file = openedEntryOf(compound, directory, name, info);
+  const recorded = compound.server.paths.of(file)?.recorded;
+  if (recorded !== undefined) compound.recording.add(recorded);
+  return file;
+}
+
+/** The same for a file that is open, which any node finds by its handle. The response does not wait: see `untilRecorded`. */
+export function openedEntryOf(
+  compound: Compound,
+  directory: ShareFile,
+  name: string,
+  info: v1.IFileInfo,
+): ShareFile {
   const { paths, node } = compound.server;
   // A stored response has nothing of the file but its id.
   const file = { export: directory.export, fileId: info.fileId ?? "", info: info.posix ? info : undefined };
   const entry = { directoryId: directory.fileId, name };
-  const isNew = paths.learn(file, childPath(paths.of(directory)?.path ?? "", name), entry);
-  if (isNew && !info.directory)
-    compound.recording.add(node.nameLogOf(file.export.share).append(file.fileId, entry));
+  const record = () => node.nameLogOf(file.export.share).append(file.fileId, entry);
+  paths.learn(
+    file,
+    childPath(paths.of(directory)?.path ?? "", name),
+    entry,
+    info.directory ? undefined : record,
+  );
   return file;
+}
+
+/** Before a close. The node that opened the file may have died before it had recorded the name. */
+export async function untilRecorded(compound: Compound, file: ShareFile): Promise<void> {
+  const { paths } = compound.server;
+  if (paths.of(file)?.recorded === undefined) {
+    const { directory, name } = await placeInParent(compound, file);
+    openedEntryOf(compound, directory, name, { fileId: file.fileId });
+  }
+  await paths.of(file)?.recorded;
+}
+
+export function placeInParent(
+  compound: Compound,
+  file: ShareFile,
+): Promise<{ directory: ShareFile; name: string }> {
+  const { share } = file.export;
+  return atPath(compound, file, async (path) => {
+    const above = parentOf(path);
+    const { stat } = await compound.call(file, { stat: { share, path: above } });
+    const directoryId = above === "" ? "" : (stat?.info?.fileId ?? "");
+    await compound.call(file, { stat: { share, path }, expected: { fileId: file.fileId, directoryId } });
+    const directory = { export: file.export, fileId: directoryId };
+    compound.server.paths.learn(directory, above);
+    return { directory, name: baseName(path) };
+  });
 }
 
 const isName = (name: string) => !["", ".", ".."].includes(name) && !/[/\0]/.test(name);

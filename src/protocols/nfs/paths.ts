@@ -11,6 +11,8 @@ export interface Hint {
   readonly entries: readonly Entry[];
   /** Of a directory, for what is created in it. A client asks for its attributes before that. */
   labels?: v1.IPosixAttributes | undefined;
+  /** Resolves when the name log has the entries. It never rejects. */
+  recorded?: Promise<void> | undefined;
   /** The open through which it was read or written last. The file node rejects it for any other client. */
   handle?: v1.IHandleId | undefined;
 }
@@ -38,19 +40,18 @@ export class Paths {
     if (hint !== undefined) hint.handle = handle;
   }
 
-  /** True: the entry is new. */
-  learn(file: ShareFile, path: string, entry?: Entry): boolean {
+  /** `record` is called if the entry is new. */
+  learn(file: ShareFile, path: string, entry?: Entry, record?: () => Promise<void>): void {
     const key = keyOf(file);
-    const known = this.hints.get(key)?.entries ?? [];
+    const { entries: known = [], recorded } = this.hints.get(key) ?? {};
     const isOther = ({ directoryId, name }: Entry) =>
       directoryId !== entry?.directoryId || name !== entry.name;
     const entries = entry === undefined ? known : [entry, ...known.filter(isOther)].slice(0, ENTRIES_MAX);
     this.hints.delete(key);
-    this.hints.set(key, { path, entries });
+    this.hints.set(key, { path, entries, recorded: record && known.every(isOther) ? record() : recorded });
     if (file.info !== undefined) this.saw(file, file.info);
     // A tenth at a time: a Map is slow to find its oldest entry after many were deleted.
     if (this.hints.size > limits.nfsPathsMax) keepLast(this.hints, 0.9 * limits.nfsPathsMax);
-    return entry !== undefined && known.every(isOther);
   }
 }
 

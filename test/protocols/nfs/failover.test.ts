@@ -146,6 +146,36 @@ describe("NFS through failovers", () => {
     }
   });
 
+  describe("while the name log cannot be written", () => {
+    let file: OpenFile;
+    let resume: () => void;
+    beforeEach(async () => {
+      const directory = await at.a.mkdir("d");
+      const stalled = new Promise<void>((resolve) => (resume = resolve));
+      at.world.storageFaults = (_operation, path, _phase, node) =>
+        node === "n1" && path.startsWith(".holdfast/names") ? stalled : undefined;
+      file = await at.a.create("f", directory);
+      await at.a.write(file, 0, "text");
+    });
+
+    it("a file is opened and written, but its lookup and its close wait", async () => {
+      const { a } = at;
+      const waiting = [a.lookUp("d/f"), a.close(file)];
+      const others = a.mkdir("e").then(() => a.list());
+      assert.deepEqual(await Promise.race([...waiting, others]), ["d", "e"]);
+      resume();
+      await Promise.all(waiting);
+    });
+
+    it("the node that closes the file after a failover records its name", async () => {
+      const { a, world } = at;
+      await world.failOver();
+      await a.on(file.fh, ops.close(file.stateid));
+      await world.failOver();
+      assert.equal((await a.on(file.fh, ops.getattr)).size, 4);
+    });
+  });
+
   it("a closed file that another protocol has renamed is stale, and has the same filehandle by its new name", async () => {
     const { a, world } = at;
     const fh = await a.put("f", "text");

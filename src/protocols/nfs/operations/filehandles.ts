@@ -1,8 +1,7 @@
 /** The operations that set and tell the current filehandle. */
-import { parentOf } from "../../../wire/paths.js";
 import type { Compound, Operation } from "../compound.js";
 import { filehandleOf, NFS4_FHSIZE, type NfsFile, parseFilehandle, PSEUDO_ROOT } from "../filehandles.js";
-import { atPath, lookUp, needDirectory, readName, symlinkOr } from "../files.js";
+import { lookUp, needDirectory, placeInParent, readName, symlinkOr } from "../files.js";
 import { AUTH_SYS } from "../wire/rpc.js";
 import { NfsError } from "../wire/status.js";
 import type { XdrWriter } from "../wire/xdr.js";
@@ -48,15 +47,7 @@ export const lookupp: Operation = async (compound) => {
   const file = compound.shareFile("NOENT");
   if (file.fileId === "") return void (compound.current = { file: PSEUDO_ROOT });
   await needDirectory(compound, file).catch(symlinkOr(file));
-  const { share } = file.export;
-  const parent = await atPath(compound, file, async (path) => {
-    const above = parentOf(path);
-    const { stat } = await compound.call(file, { stat: { share, path: above } });
-    const directoryId = above === "" ? "" : (stat?.info?.fileId ?? "");
-    await compound.call(file, { stat: { share, path }, expected: { fileId: file.fileId, directoryId } });
-    return { export: file.export, fileId: directoryId };
-  });
-  compound.current = { file: parent };
+  compound.current = { file: (await placeInParent(compound, file)).directory };
 };
 
 export const secinfo: Operation = async (compound, args, result) => {

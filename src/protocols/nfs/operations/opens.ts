@@ -6,7 +6,16 @@ import { limits } from "../../../wire/limits.js";
 import { Attribute, changeOf, readSettings, type Settings, writeBitmap } from "../attributes.js";
 import type { Compound, Operation, Send } from "../compound.js";
 import type { ShareFile } from "../filehandles.js";
-import { atEntry, atPath, entryOf, infoOf, lookUp, readName, symlinkOr } from "../files.js";
+import {
+  atEntry,
+  atPath,
+  infoOf,
+  lookUp,
+  openedEntryOf,
+  readName,
+  symlinkOr,
+  untilRecorded,
+} from "../files.js";
 import { digestOf, KEY_BYTES, type Stateid, writeStateid } from "../ids.js";
 import { NfsError, nfsErrorOf } from "../wire/status.js";
 import type { XdrReader, XdrWriter } from "../wire/xdr.js";
@@ -151,7 +160,7 @@ async function openOnce(
     const file =
       name === null
         ? { ...current, info: info.posix ? info : undefined }
-        : entryOf(compound, current, name, info);
+        : openedEntryOf(compound, current, name, info);
     const opened = { info, maximalAccess: reply.maximalAccess ?? 0 };
     return { reply, file: { ...file, opened, handle: reply.handle ?? undefined } };
   } catch (thrown) {
@@ -210,7 +219,10 @@ export const close: Operation = async (compound, args, result) => {
   args.u32();
   const { file, open, named } = await openOf(compound, args);
   compound.server.paths.used(file, undefined);
-  await compound.change(file, (send) => send({ close: { ...named, briefly: true } }));
+  await compound.change(file, async (send) => {
+    await afterwards(untilRecorded(compound, file));
+    return send({ close: { ...named, briefly: true } });
+  });
   compound.client.lockStateids.closed(open);
   file.handle = undefined;
   writeStateid(result, compound.writeStateid(INVALID_STATEID));
