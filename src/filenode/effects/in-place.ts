@@ -44,7 +44,7 @@ export async function createInPlace(vfs: Vfs, effect: Effect, how: EffectRun): P
     const labelled = labelling && (await orUndo(vfs, effect, stat, false, labelling));
     // Setting attributes includes an fsync.
     if (attributes !== null && !labelled) await setOrUndo(vfs, effect, attributes, stat, found !== null);
-    // No name may outlast a crash without its owner.
+    // Labels are fsynced for every kind of handle, since they decide who may open the file.
     const syncsFile = labelled !== undefined || (isDurable && attributes === null);
     if (syncsFile || isDurable)
       await orOutcomeUnknown(effect, () =>
