@@ -155,6 +155,9 @@ function uidOptions(stored: NfsExport | undefined): {
       value: String(id ?? ""),
     });
   const [uid, gid] = [idInput("uid", stored?.anonUid), idInput("gid", stored?.anonGid)];
+  const show = () => (uid.hidden = gid.hidden = squash.value === "none");
+  show();
+  squash.addEventListener("change", show);
   const idOf = ({ value }: HTMLInputElement) => (value === "" ? undefined : Number(value));
   const secure = el("input", { type: "checkbox", checked: stored?.secure !== false });
   return {

@@ -20,7 +20,7 @@ export function usersPage(): { readonly root: HTMLElement; refresh(): void; show
     "div",
     {},
     el("div", { class: "top" }, el("h1", {}, "Users"), add),
-    table(["User", "Password for", "uid:gid", "Groups", "WebDAV tokens", ""], 1, rows),
+    table(["User", "Password for", "Groups", "WebDAV tokens", ""], 1, rows),
     note,
     domain.root,
   );
@@ -136,16 +136,12 @@ export function usersPage(): { readonly root: HTMLElement; refresh(): void; show
         { class: "path" },
         el("b", {}, visible(name)),
         disabled && el("span", { class: "tag" }, "disabled"),
+        user.ids !== null && el("span", { class: "tag", title: "uid:gid" }, idsText(user.ids)),
+        button("Set ids…", () => setIds(user)),
         inFile &&
           el("span", { class: "under" }, inCluster ? "overrides the users file" : "in the users file"),
       ),
       el("td", { class: "wide" }, protocols || "none"),
-      el(
-        "td",
-        { class: "wide wrap" },
-        user.ids !== null && el("span", { class: "tag first" }, idsText(user.ids)),
-        button("Set ids…", () => setIds(user)),
-      ),
       el(
         "td",
         { class: "wide wrap" },
