@@ -15,6 +15,8 @@ start() {
   local command="keepalived --dont-fork --log-console --vrrp" capabilities=-all socket=
   if [ "$unit" = glusterd ]; then
     command="glusterd --no-daemon"
+  elif [ "$unit" = holdfast-nfs ]; then
+    command=$(setting ExecStart)
   elif [ "$unit" != keepalived ]; then
     capabilities+=$(setting AmbientCapabilities | sed 's/CAP_\(.*\)/,+\L\1/')
     command="setpriv --reuid=$(setting User) --regid=$(setting Group) --init-groups --no-new-privs"

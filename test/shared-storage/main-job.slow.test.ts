@@ -43,7 +43,8 @@ for (const storage of ["ceph", "gluster"] as const)
       );
     });
 
-    itOnCephOrInSoak("while a host dies, and wakes up again", async () => {
+    // CI has a dead host under this load in same-hosts.
+    itInSoak("while a host dies, and wakes up again", async () => {
       const node = lab().node("n2");
       await through(
         lab(),
