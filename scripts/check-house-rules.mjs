@@ -132,7 +132,7 @@ const MAY_BLOCK = {
   "node/data-directory.ts": "all",
   "node/open-storage.ts": "existsSync",
   "node/open-users.ts": "chmodSync statSync",
-  "node/virtual-ip.ts": "readFileSync",
+  "node/virtual-ips/host.ts": "readFileSync",
   "runtime/version.ts": "readFileSync",
   "vfs/ownership.ts": "readFileSync",
   "vfs/posix-stat.ts": "lstatSync",

@@ -24,6 +24,7 @@ export interface AdminCalls {
   CancelOperation: [v1.IOperationRequest, Decoded<v1.IOperationRecord>];
   ScheduleNode: [v1.IScheduleNode, Decoded<v1.ICommandResult>];
   PauseTakeovers: [v1.IPauseTakeovers, Decoded<v1.ICommandResult>];
+  MoveAddresses: [v1.IMoveAddressesRequest, Decoded<v1.IMoveAddressesReply>];
   MoveLeader: [v1.IMoveLeaderRequest, Decoded<v1.IMoveLeaderReply>];
   ListMembers: [v1.IListRecordsRequest, Decoded<v1.IListMembersReply>];
   ChangeMembers: [v1.IChangeMembersRequest, Decoded<v1.IListMembersReply>];

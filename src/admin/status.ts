@@ -72,6 +72,7 @@ function rowOf(response: Response<v1.INodeState> & { readonly name: string }) {
     /** Null if the node knows of none. */
     virtualIp: state.virtualIp || null,
     holdsVirtualIp: state.holdsVirtualIp === true,
+    virtualIps: virtualIpsOf(state),
     warnings: state.warnings ?? [],
     notes: state.notes ?? [],
     /** Null for a node without a domain. */
@@ -81,6 +82,22 @@ function rowOf(response: Response<v1.INodeState> & { readonly name: string }) {
     /** Why the node could not be asked; null when it answered. */
     error,
   };
+}
+
+/** Older programs have no list. */
+function virtualIpsOf({ virtualIps, virtualIp, holdsVirtualIp }: v1.INodeState) {
+  const single: v1.IVirtualIpState[] = virtualIp
+    ? [{ address: virtualIp, held: holdsVirtualIp === true }]
+    : [];
+  return (virtualIps?.length ? virtualIps : single).map((each) => ({
+    address: each.address ?? "",
+    held: each.held === true,
+    planned: each.planned || null,
+    standby: each.standby || null,
+    smbConnections: each.smbConnections ?? 0,
+    nfsConnections: each.nfsConnections ?? 0,
+    webdavConnections: each.webdavConnections ?? 0,
+  }));
 }
 
 function domainOf({ domain }: v1.INodeState) {

@@ -8,14 +8,19 @@ export interface VirtualIp {
   readonly warning: string | null;
 }
 
-type Row = Pick<StatusRow, "node" | "error" | "virtualIp" | "holdsVirtualIp">;
+type Row = Pick<StatusRow, "node" | "error"> & {
+  readonly virtualIps: readonly { readonly address: string; readonly held: boolean }[];
+};
 
-/** Who holds the virtual IP; null if no node reports one. */
+/** Who holds the first virtual IP, with the first warning about any; null if no node reports one. */
 export function virtualIpOf(rows: readonly Row[]): VirtualIp | null {
-  const address = rows.find(({ virtualIp }) => virtualIp !== null)?.virtualIp ?? null;
-  if (address === null) return null;
-  const told = rows.filter(({ virtualIp }) => virtualIp === address);
-  const holders = told.filter(({ holdsVirtualIp }) => holdsVirtualIp).map(({ node }) => node);
+  const all = rows.flatMap((row) => row.virtualIps).map(({ address }) => holdersOf(rows, address));
+  return all[0] ? { ...all[0], warning: all.find(({ warning }) => warning)?.warning ?? null } : null;
+}
+
+function holdersOf(rows: readonly Row[], address: string): VirtualIp {
+  const told = rows.filter(({ virtualIps }) => virtualIps.some((each) => each.address === address));
+  const holders = told.filter((row) => heldBy(row).includes(address)).map(({ node }) => node);
   // A node with an older configuration may hold it without saying so.
   const isKnown = told.length === rows.filter(({ error }) => error === null).length;
   let warning: string | null = null;
@@ -24,4 +29,32 @@ export function virtualIpOf(rows: readonly Row[]): VirtualIp | null {
   else if (holders.length === 0 && isKnown)
     warning = `no node that responds holds the virtual IP ${address}. Next: systemctl status keepalived, on each host`;
   return { address, holders, warning };
+}
+
+/** One virtual IP as `holdfast addresses` shows it; keys are those of the JSON. */
+export type AddressRow = ReturnType<typeof addressesOf>[number];
+
+/** Every virtual IP that a node reports. The plan is that of the node which has applied the most. */
+export function addressesOf(rows: readonly Pick<StatusRow, "node" | "error" | "applied" | "virtualIps">[]) {
+  const states = rows
+    .toSorted((a, b) => (b.applied ?? 0) - (a.applied ?? 0))
+    .flatMap((row) => row.virtualIps);
+  return [...new Set(states.map(({ address }) => address))].map((address) => {
+    const told = states.filter((state) => state.address === address);
+    const sum = (field: `${"smb" | "nfs" | "webdav"}Connections`) =>
+      told.reduce((total, state) => total + state[field], 0);
+    return {
+      ...holdersOf(rows, address),
+      planned: told[0]?.planned ?? null,
+      standby: told[0]?.standby ?? null,
+      smbConnections: sum("smbConnections"),
+      nfsConnections: sum("nfsConnections"),
+      webdavConnections: sum("webdavConnections"),
+    };
+  });
+}
+
+/** The virtual IPs that a node's host has. */
+export function heldBy({ virtualIps }: Row): string[] {
+  return virtualIps.filter(({ held }) => held).map(({ address }) => address);
 }

@@ -3,6 +3,7 @@ import { version } from "../runtime/version.js";
 import { completionFor, shells } from "./completion.js";
 import { printable } from "../wire/format.js";
 import { addMoves, addOperations, addSchedule } from "./program/changes.js";
+import { addAddresses } from "./program/addresses.js";
 import { addCerts } from "./program/certs.js";
 import { addCheck, addDebug } from "./program/check.js";
 import { addDeploy } from "./program/deploy.js";
@@ -55,6 +56,7 @@ export function buildProgram(): Command {
   addDeploy(program);
   addLists(program);
   addMembers(program);
+  addAddresses(program);
   addFailovers(program);
   addEvents(program);
   addExplain(program);

@@ -7,7 +7,7 @@ import { eventsOfAll } from "../admin/read-events.js";
 import { type EventRow, merge } from "../admin/merge-events.js";
 import { hex, num } from "../wire/format.js";
 import { collectStatus, hasQuorum, type StatusRow } from "../admin/status.js";
-import { virtualIpOf } from "../admin/virtual-ip.js";
+import { heldBy, virtualIpOf } from "../admin/virtual-ip.js";
 import { headlineOf } from "./headline.js";
 import { HOUR_MS, LANE_KINDS, lanes } from "./lanes.js";
 import { moveView } from "./moves.js";
@@ -168,7 +168,8 @@ function nodeView(row: StatusRow, { nodes = [], extras = [] }: v1.IListNodesRepl
     name: row.node,
     state: !up ? "down" : record?.cordoned || record?.draining ? "drained" : "up",
     leads: row.role === "leader",
-    holdsVirtualIp: row.holdsVirtualIp,
+    holdsVirtualIp: heldBy(row).length > 0,
+    ...(row.virtualIps.length > 1 && { virtualIps: heldBy(row) }),
     sessions: up ? num(owned?.sessions) : null,
     files: up ? num(owned?.handles) : null,
     syncMs: row.fsyncP99Ms,

@@ -28,6 +28,8 @@ export interface NodeView {
   readonly state: "up" | "drained" | "down";
   readonly leads: boolean;
   readonly holdsVirtualIp: boolean;
+  /** Those that it holds, if the cluster has several. */
+  readonly virtualIps?: readonly string[];
   /** Null for a node that does not respond. */
   readonly sessions: number | null;
   readonly files: number | null;

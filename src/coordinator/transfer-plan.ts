@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import type { HandleRecord, NodeRecord, SessionRecord, StateView } from "../state/index.js";
 import { unknownName } from "../wire/ambiguous.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
-import { FOLLOWS_ADDRESS } from "../wire/follows-address.js";
+import { addressNote } from "../wire/follows-address.js";
 import { v1 } from "../wire/index.js";
 import { quoted } from "../wire/shell.js";
 
@@ -50,7 +50,8 @@ function notesAndWait(
   const notes = isDrained(state, request)
     ? []
     : [`${request.node} then gets no new sessions until holdfast uncordon ${quoted(request.node ?? "")}`];
-  if (items.some(({ sessionId }) => state.session(sessionId ?? 0)?.posix)) notes.push(FOLLOWS_ADDRESS);
+  const sessions = items.flatMap(({ sessionId }) => state.session(sessionId ?? 0) ?? []);
+  notes.push(...addressNote(request, sessions, state.cluster().virtualIps.length > 0));
   if (!request.force) return { notes };
   const wait = expectedWait(state, items, leaseLeftMs);
   return { ...wait, notes: [...notes, ...wait.notes] };

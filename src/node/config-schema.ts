@@ -4,7 +4,7 @@ import { optionsSchema } from "./options.js";
 import { davSchema } from "./schema/dav.js";
 import { domainSchema } from "./schema/domain.js";
 import { fenceSchema } from "./schema/fence.js";
-import { address, name } from "./schema/fields.js";
+import { address, name, oneOrMore } from "./schema/fields.js";
 import { shareSchema } from "./schema/share.js";
 import { nfsSchema } from "./schema/nfs.js";
 import { smbSchema } from "./schema/smb.js";
@@ -125,11 +125,19 @@ export const configSchema = z.strictObject({
   smb: smbSchema.optional().describe("Serves the shares over SMB too."),
   nfs: nfsSchema.optional().describe("Serves the shares that have `nfs` over NFS 4.1 too."),
   dav: davSchema.optional().describe("Serves the shares over WebDAV too."),
-  virtualIp: z
-    .ipv4("an IPv4 address, without a prefix length")
+  virtualIp: oneOrMore(
+    z.ipv4("an IPv4 address, without a prefix length"),
+    "an IPv4 address or a list of them, without prefix lengths",
+  )
     .optional()
     .describe(
-      "The virtual IP that keepalived moves. The node does not move it: it reports whether its host holds it, and the console shows it in mount commands.",
+      "The virtual IP that keepalived moves, or [a list of them](virtual-ips.md), the same on every node. The node reports which its host holds, and the console shows the first in mount commands.",
+    ),
+  balanceVirtualIps: z
+    .boolean()
+    .optional()
+    .describe(
+      "Balances several virtual IPs once they have been spread unevenly for two minutes, as after a host's return. Each move pauses clients. If unset, only `holdfast addresses balance` does.",
     ),
   console: consoleSchema
     .optional()

@@ -9,7 +9,7 @@ import type { Clock } from "../runtime/index.js";
 import { v1 } from "../wire/index.js";
 import { parseAddress } from "../wire/address.js";
 import type { NodeConfig } from "./config.js";
-import { listenerAt, type ProtocolParts } from "./protocol-listener.js";
+import type { ProtocolParts } from "./protocol-listener.js";
 
 /** The label by which nodes know where others serve WebDAV. */
 const LABEL = "webdav";
@@ -35,7 +35,7 @@ export function webdav(parts: ProtocolParts): readonly Protocol[] {
     forwarding: forwarding(replica),
     certificate: certificate && key ? new Certificate({ certificate, key }, runtime) : null,
   };
-  return [webdavProtocol(dav, listenerAt(listen, "WebDAV"))];
+  return [webdavProtocol(dav, parts.listenerAt(listen, "WebDAV"))];
 }
 
 /** What other nodes are told: the host by which they reach this one, and the port of WebDAV. */

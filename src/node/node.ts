@@ -2,7 +2,7 @@ import { join } from "node:path";
 import { useSecurity } from "../admin/endpoint.js";
 import { LeaderLog } from "../admin-server/explain/leader-log.js";
 import { NodeNotes } from "../admin-server/node-notes.js";
-import { adminHandlers } from "../admin-server/service.js";
+import { adminHandlers, unary } from "../admin-server/service.js";
 import { EventRing } from "../admin-server/event-ring.js";
 import { openAuditLog } from "./audit-log.js";
 import { watchdogClient } from "./watchdog.js";
@@ -20,7 +20,8 @@ import { startHttpServer, type HttpServer } from "./http-server.js";
 import { LoopDelay } from "./loop-delay.js";
 import { memberName } from "../admin-server/members.js";
 import { type NodeView, nodeState, otherProblems } from "./node-state.js";
-import { virtualIpState } from "./virtual-ip.js";
+import { thisHost } from "./virtual-ips/host.js";
+import { VirtualIps } from "./virtual-ips/virtual-ips.js";
 import { openNodeStorage } from "./open-storage.js";
 import { closeStoreToOthers, followUsers, openDomain, openUsers } from "./open-users.js";
 import { tellOwnAddress } from "./own-address.js";
@@ -47,6 +48,7 @@ import {
 } from "../runtime/index.js";
 import { sleep } from "../runtime/wait.js";
 import { DiskGuard, directorySpace, isDamage, REBUILD_FROM_PEERS } from "../storage/index.js";
+import type { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
 import { NOTABLE_KINDS } from "../wire/notable-events.js";
 import { services } from "../wire/services.js";
@@ -232,6 +234,8 @@ async function assemble(
     },
     grpc,
   );
+  const virtualIps = new VirtualIps({ ...roles, config, runtime, replica, host: thisHost(config.data) });
+  undo.add("virtual IPs", virtualIps.start());
   let stopping = false;
   const view = {
     ...roles,
@@ -256,7 +260,7 @@ async function assemble(
     leaders,
     transfers: roles.transfers,
     timeoutMs: config.options.proposalTimeoutMs,
-    nodeState: () => ({ ...nodeState(view), ...virtualIpState(config.virtualIp) }),
+    nodeState: () => virtualIps.addTo(nodeState(view)),
     storage,
     usedNumbers: () => storage.metPeers(),
     rejectedOpens: () => roles.rejectedOpens(),
@@ -268,9 +272,12 @@ async function assemble(
     ...shareHandlers({ ...admin, config, rights }),
     ...directoryHandlers({ ...admin, config, rights }),
     ...userHandlers({ ...admin, users, unguarded }),
+    MoveAddresses: unary((request: v1.IMoveAddressesRequest) =>
+      virtualIps.planner.move(request, realClock.monotonicMs() + admin.timeoutMs),
+    ),
   };
   grpc.add({ name: "Admin", definition: services.Admin, handlers });
-  metrics = metricsText(meter, view, () => log.droppedLines());
+  metrics = metricsText(meter, view, virtualIps, () => log.droppedLines());
   addHealthChecks(health, view);
   const guard = new RpcGuard(policyOf(config, replica, rights), runtime);
   rights.onChange(() => guard.recheck());

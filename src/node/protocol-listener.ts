@@ -8,7 +8,6 @@ import type { Runtime } from "../runtime/index.js";
 import type { ChannelSecurity } from "../wire/channels.js";
 import type { NodeConfig } from "./config.js";
 import type { GrpcServer } from "../rpc/server/server.js";
-import { Listeners } from "../rpc/listeners.js";
 
 /** What protocols are made of. */
 export interface ProtocolParts {
@@ -24,15 +23,6 @@ export interface ProtocolParts {
   /** People with names and passwords. */
   readonly users: Users;
   readonly domain: Domain | undefined;
-}
-
-/** Where clients of a protocol connect, as the configuration says. */
-export function listenerAt(address: string, protocol: string): Listener {
-  const listeners = new Listeners(protocol);
-  return {
-    async listen(onConnection) {
-      await listeners.listen(address, onConnection);
-    },
-    close: () => listeners.close(),
-  };
+  /** Where clients of a protocol connect, as the configuration says. */
+  readonly listenerAt: (address: string, protocol: string) => Listener;
 }

@@ -8,8 +8,9 @@ import { supports } from "../state/versions.js";
 import { services } from "../wire/services.js";
 import { consoleUserOf } from "./console-pass.js";
 import { webdav } from "./dav.js";
-import { listenerAt, type ProtocolParts } from "./protocol-listener.js";
+import type { ProtocolParts } from "./protocol-listener.js";
 import { networkInterfacesAt } from "./network-interfaces.js";
+import { virtualIpsIn } from "./virtual-ips/virtual-ips.js";
 
 /** The ways in that this node's configuration asks for. */
 export function protocolsOf(parts: ProtocolParts): readonly Protocol[] {
@@ -17,7 +18,15 @@ export function protocolsOf(parts: ProtocolParts): readonly Protocol[] {
 }
 
 /** For Windows, macOS and Linux, where it is configured. */
-function smb({ config, runtime, replica, fileNode, users, domain }: ProtocolParts): readonly Protocol[] {
+function smb({
+  config,
+  runtime,
+  replica,
+  fileNode,
+  users,
+  domain,
+  listenerAt,
+}: ProtocolParts): readonly Protocol[] {
   if (config.smb === undefined) return [];
   const { listen, encrypt, minDialect, multichannel } = config.smb;
   const parts = {
@@ -44,7 +53,7 @@ function smb({ config, runtime, replica, fileNode, users, domain }: ProtocolPart
   return [smbProtocol(parts, listenerAt(listen, "SMB"))];
 }
 
-function nfs({ config, runtime, replica, fileNode }: ProtocolParts): readonly Protocol[] {
+function nfs({ config, runtime, replica, fileNode, listenerAt }: ProtocolParts): readonly Protocol[] {
   if (config.nfs === undefined) return [];
   const parts = {
     runtime,
@@ -53,6 +62,7 @@ function nfs({ config, runtime, replica, fileNode }: ProtocolParts): readonly Pr
     clusterUid: () => replica.state.cluster().uid ?? "",
     revision: () => replica.appliedIndex,
     keepsClientRecords: () => supports(replica.state.cluster(), "clientRecords"),
+    furtherAddresses: virtualIpsIn(config).slice(1),
     stateMs: config.options.nfsStateMs,
     isDrained: () => replica.state.node(config.name)?.draining === true,
   };

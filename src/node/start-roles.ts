@@ -42,6 +42,10 @@ import type { v1 } from "../wire/index.js";
 import { SnapshotWatch } from "./shares/snapshot-watch.js";
 import { reportedSizes, spaceReader } from "./shares/share-space.js";
 import { shareStates } from "./shares/share-states.js";
+import type { Protocol } from "../protocols/api.js";
+import { ClientListener } from "./virtual-ips/client-listener.js";
+import { virtualIpLabels } from "./virtual-ips/plan.js";
+import { virtualIpsIn } from "./virtual-ips/virtual-ips.js";
 
 /** What the roles stand on. */
 export interface RoleParts {
@@ -64,6 +68,8 @@ export interface Roles {
   readonly coordinator: Coordinator;
   /** Operations of operators: planned, begun, and driven while this node leads. */
   readonly transfers: Transfers;
+  readonly protocols: readonly Protocol[];
+  readonly listeners: readonly ClientListener[];
   /** Begins to serve, once the node listens: registration needs the cluster, which needs this node. */
   begin(): void;
   /** Lets the protocols read their files again. */
@@ -109,6 +115,7 @@ export async function startRoles(parts: RoleParts, grpc: GrpcServer): Promise<Ro
     ...config.labels,
     ...davLabels(config),
     ...consoleLabels(config),
+    ...virtualIpLabels(virtualIpsIn(config)),
     // The state goes by the label: a node that fences is not ready before it has done so.
     ...(config.fence.copyOnTakeover ? { fence: "copy-on-takeover" } : {}),
   };
@@ -148,6 +155,8 @@ export async function startRoles(parts: RoleParts, grpc: GrpcServer): Promise<Ro
     return {
       coordinator,
       transfers,
+      protocols: [],
+      listeners: [],
       begin() {},
       reload() {},
       incarnation: () => 0,
@@ -290,7 +299,13 @@ async function startFileNode(
     },
   });
   const revocation = new Revocation({ runtime, replica, core: fileNode.core, users, rights });
+  const listeners: ClientListener[] = [];
   const protocols = protocolsOf({
+    listenerAt(address, protocol) {
+      const listener = new ClientListener(address, protocol);
+      listeners.push(listener);
+      return listener;
+    },
     config,
     runtime,
     replica,
@@ -305,6 +320,8 @@ async function startFileNode(
   return {
     coordinator,
     transfers,
+    protocols,
+    listeners,
     begin() {
       void (async () => {
         if (!(await startShares(atStart, served, () => stopped))) return;

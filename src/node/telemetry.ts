@@ -6,6 +6,7 @@ import type { PromMeter } from "../runtime/index.js";
 import { FAILOVER_METRICS_HELP, failoverGauges } from "./failover-metrics.js";
 import { type NodeView, nodeState } from "./node-state.js";
 import { build } from "../runtime/version.js";
+import type { VirtualIps } from "./virtual-ips/virtual-ips.js";
 
 /** Help texts of all metrics, of those too that components count by themselves: to be known before the first of them does. */
 const HELP: Readonly<Record<string, string>> = {
@@ -47,6 +48,9 @@ const HELP: Readonly<Record<string, string>> = {
   problems: "Problems that holdfast status shows for this node",
   nodes_down: "File nodes that were declared down and have not rejoined",
   takeovers_paused: "1 while failovers are paused by an operator",
+  virtual_ip_held: "1 while this node's host has the virtual IP",
+  virtual_ip_connections: "SMB, NFS and WebDAV connections to the virtual IP at this node",
+  virtual_ips_unbalanced: "1 once the virtual IPs have been spread unevenly for two minutes",
   build_info: "1, with the version as a label",
   nfs_clients: "NFS clients that are connected to this node",
   nfs_operations: "NFS operations, by operation and status",
@@ -82,6 +86,7 @@ export function describeMetrics(meter: PromMeter): void {
 export function metricsText(
   meter: PromMeter,
   view: NodeView,
+  virtualIps: VirtualIps,
   logLinesDropped: () => number,
 ): () => Promise<string> {
   const { config, replica, loopDelay, certificates } = view;
@@ -98,6 +103,7 @@ export function metricsText(
       problems: (nodeState(view).errors ?? []).length,
       nodes_down: down,
       takeovers_paused: replica.state.cluster().pause ? 1 : 0,
+      virtual_ips_unbalanced: virtualIps.planner.hasLastingImbalance ? 1 : 0,
       raft_term: raft.term,
       raft_is_leader: raft.role === "leader" ? 1 : 0,
       raft_commit_index: raft.commit,
@@ -122,6 +128,10 @@ export function metricsText(
     };
     for (const [name, value] of Object.entries(gauges)) meter.gauge(name, value);
     meter.gauge("build_info", 1, { version: build });
+    for (const { address, held, smbConnections, nfsConnections, webdavConnections } of virtualIps.states()) {
+      meter.gauge("virtual_ip_held", held ? 1 : 0, { address });
+      meter.gauge("virtual_ip_connections", smbConnections + nfsConnections + webdavConnections, { address });
+    }
     // The second name of each is that of the first release, and goes with the next one.
     for (const suffix of ["_total", ""]) {
       meter.total(`log_lines_dropped${suffix}`, logLinesDropped());

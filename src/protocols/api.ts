@@ -13,10 +13,17 @@ export interface Protocol {
   prepareStop?(): void;
   /** Connections are being closed gracefully, and their responses would be lost if the virtual IP left now. */
   needsAddress?(): boolean;
+  /** One virtual IP is about to leave: ends the connections to it gracefully. The node resets those that remain. */
+  release?(address: string): Promise<void>;
   /** Takes no new clients, and answers what runs. */
   drain(): Promise<void>;
   /** Lets go of its clients' sessions, after others may have taken them up. */
   close(): void;
+}
+
+/** The address that a client has reached. A listener on `::` gives an IPv4 address a prefix, which is left out. */
+export function localAddressOf({ localAddress = "" }: Socket): string {
+  return localAddress.replace(/^::ffff:(?=.*\.)/i, "");
 }
 
 /** Where clients of a protocol connect. */

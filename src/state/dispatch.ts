@@ -33,6 +33,7 @@ import {
   setClientRecord,
 } from "./commands/sessions.js";
 import { setUser } from "./commands/users.js";
+import { moveVirtualIps } from "./commands/virtual-ips.js";
 import { breakDirectories } from "./steps/breaks.js";
 import { fail, type Tx } from "./tx.js";
 
@@ -58,6 +59,7 @@ const HANDLERS: Handlers = {
   beginAnew,
   pauseTakeovers,
   setUser,
+  moveVirtualIps,
   openSession,
   connectSession,
   noteConnection,

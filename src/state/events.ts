@@ -9,6 +9,8 @@ export const EventKind = {
   member: "member",
   /** A user was made, changed or removed. It has a text alone. */
   user: "user",
+  /** A virtual IP is planned for another node. It has a text alone. */
+  virtualIp: "virtual-ip",
   /** A file node registered (`node_record`). */
   nodeUp: "node-up",
   /** An incarnation of a file node was declared down; its sessions have moved (`node_record`). */

@@ -112,6 +112,8 @@ const FEATURES = {
   openPathLimits: 11,
   /** A member that replaces a voter awaits its vote. */
   memberReplacement: 11,
+  /** The cluster records where each of several virtual IPs belongs. */
+  virtualIpPlan: 11,
   /** A POSIX session keeps a record for its protocol, and has slots for several sessions of NFS. */
   clientRecords: 11,
   /** A POSIX session makes FIFOs and sockets, and its symbolic links get an owner. */

@@ -8,6 +8,7 @@ export const NOTABLE_KINDS: readonly string[] = [
   "share",
   "member",
   "user",
+  "virtual-ip",
   "node-up",
   "node-down",
   "node-left",

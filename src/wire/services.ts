@@ -93,6 +93,7 @@ export const services = {
     CancelOperation: [v1.OperationRequest, v1.OperationRecord],
     ScheduleNode: [v1.ScheduleNode, v1.CommandResult],
     MoveLeader: [v1.MoveLeaderRequest, v1.MoveLeaderReply],
+    MoveAddresses: [v1.MoveAddressesRequest, v1.MoveAddressesReply],
     ListMembers: [v1.ListRecordsRequest, v1.ListMembersReply],
     ChangeMembers: [v1.ChangeMembersRequest, v1.ListMembersReply],
     CloseHandle: [v1.ForceClose, v1.CommandResult],

@@ -58,7 +58,7 @@ describe("holdfast init", () => {
   const run = (more: Partial<InitOptions> = {}) =>
     init(
       context,
-      { ...defaults(), host, share: ["demo"], storage: "ceph", vip: "192.0.2.10", ...more },
+      { ...defaults(), host, share: ["demo"], storage: "ceph", vip: ["192.0.2.10"], ...more },
       resolve,
     );
   const refresh = () => init(context, { ...defaults(), refresh: true });
@@ -186,7 +186,7 @@ describe("holdfast init", () => {
   });
 
   it("writes unicast VRRP with a settable id, over the interface of the host's own address", async () => {
-    await run({ vrrpId: 77, vip: "198.51.100.10" });
+    await run({ vrrpId: 77, vip: ["198.51.100.10"] });
     const conf = read("n2", "keepalived.conf");
     assert.match(
       conf,
@@ -202,6 +202,21 @@ describe("holdfast init", () => {
     );
     await run({ dir: at("cluster", "six"), host: ["n1=2001:db8::1", "n2=2001:db8::2"] });
     assert.doesNotMatch(read("six", "n1", "keepalived.conf"), /unicast_/);
+  });
+
+  it("gives each of several virtual IPs an instance, and a place in the certificates", async () => {
+    await run({ host: ["n1=192.0.2.5", "n2=192.0.2.6"], vrrpId: 77, vip: ["198.51.100.10/26", "twice"] });
+    assert.deepEqual(configOf("n2").virtualIp, ["198.51.100.10", "192.0.2.1", "192.0.2.2"]);
+    assert.ok(new X509Certificate(read("n2", "tls", "node.crt")).checkIP("192.0.2.2"));
+    const conf = completeKeepalived(read("n2", "keepalived.conf"), (address) => ({
+      name: address.startsWith("192.") ? "back" : "front",
+      prefix: 25,
+    }));
+    assert.deepEqual(conf.match(/(?<=^\$ADDRESS=|^\$INTERFACE=|^vrrp_instance |router_id )\S+/gm), [
+      ...["198.51.100.10/26", "front", "holdfast", "77"],
+      ...["192.0.2.1/25", "back", "holdfast-192.0.2.1", "1"],
+      ...["192.0.2.2/25", "back", "holdfast-192.0.2.2", "2"],
+    ]);
   });
 
   it("keeps multicast and the id of a plan without vrrp, and says how to change them safely", async () => {
@@ -224,7 +239,7 @@ describe("holdfast init", () => {
   });
 
   it("takes host names, and puts them and the cluster's names into the certificates", async () => {
-    await run({ host: ["nas1.office.test", "n2=nas2"], vip: "files.office.test", dnsName: ["files"] });
+    await run({ host: ["nas1.office.test", "n2=nas2"], vip: ["files.office.test"], dnsName: ["files"] });
     await refresh();
     assert.deepEqual(
       [configOf("nas1").member.grpc, configOf("n2").virtualIp],
@@ -295,8 +310,11 @@ describe("holdfast init", () => {
       [{ host: ["../n1=192.0.2.1"] }, /letters, digits/],
       [{ host: ["admin=192.0.2.1"] }, /reserved/],
       [{ host: ["n1=192.0.2.1", "n2=192.0.2.1"] }, /two hosts have the address 192.0.2.1/],
-      [{ vip: "192.0.2.2/24" }, /the address of n2/],
-      [{ vip: "192.0.2" }, /--vip is "192.0.2"/],
+      [{ vip: ["192.0.2.2/24"] }, /the address of n2/],
+      [{ vip: ["192.0.2.10", "192.0.2"] }, /--vip is "192.0.2"/],
+      [{ vip: ["192.0.2.10", "192.0.2.10/24"] }, /192.0.2.10 is given twice/],
+      [{ vip: ["192.0.2.10", "198.51.100.10"] }, /both have the VRRP router id 10/],
+      [{ vip: ["192.0.2"] }, /--vip is "192.0.2"/],
       [{ storage: "zfs" }, /--storage is "zfs"/],
       [{ storage: "local" }, /cannot share local storage/],
       [{ storage: "nfs", markDown: true }, /--mark-down needs --storage ceph/],

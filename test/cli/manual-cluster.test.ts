@@ -27,7 +27,7 @@ describe("the cluster.yaml of the manual", () => {
     const defaults = { dir: join(home, "cluster"), name: "holdfast", mount: "/srv/holdfast", uid: 10_077 };
     const file = join(defaults.dir, "cluster.yaml");
     const host = [1, 2, 3].map((i) => `n${i}=10.77.0.${i}`);
-    await init(context, { ...defaults, host, share: ["demo"], storage: "ceph", vip: "10.77.0.10" });
+    await init(context, { ...defaults, host, share: ["demo"], storage: "ceph", vip: ["10.77.0.10"] });
     assert.deepEqual(parse(readFileSync(file, "utf8")), parse(shown.replaceAll(/^.*# added\n/gm, "")));
 
     writeFileSync(file, shown);

@@ -20,13 +20,18 @@ describe("the verdict of status", () => {
 
 describe("the virtual IP in status", () => {
   const ROWS = {
-    holds: { virtualIp: "192.0.2.10", holdsVirtualIp: true, error: null },
-    waits: { virtualIp: "192.0.2.10", holdsVirtualIp: false, error: null },
-    older: { virtualIp: null, holdsVirtualIp: false, error: null },
-    down: { virtualIp: null, holdsVirtualIp: false, error: "no response" },
+    holds: { virtualIps: [{ address: "192.0.2.10", held: true }], error: null },
+    waits: { virtualIps: [{ address: "192.0.2.10", held: false }], error: null },
+    older: { virtualIps: [], error: null },
+    down: { virtualIps: [], error: "no response" },
   };
   const of = (...kinds: (keyof typeof ROWS)[]) =>
     virtualIpOf(kinds.map((kind, i) => ({ node: `n${i + 1}`, ...ROWS[kind] })));
+
+  it("warns of any of several", () => {
+    const virtualIps = [...ROWS.holds.virtualIps, { address: "192.0.2.11", held: false }];
+    assert.match(virtualIpOf([{ node: "n1", error: null, virtualIps }])?.warning ?? "", /IP 192\.0\.2\.11/);
+  });
 
   it("is a warning with no holder or several, unless a node that cannot tell may be the one", () => {
     assert.deepEqual(of("down", "holds", "waits"), { address: "192.0.2.10", holders: ["n2"], warning: null });

@@ -4,7 +4,7 @@ import { EXIT } from "../exit-codes.js";
 import { duration, fineDuration, localTime, size } from "../../wire/format.js";
 import { type Column, figure, printListing } from "../output.js";
 import { collectStatus, hasQuorum, type StatusRow } from "../../admin/status.js";
-import { virtualIpOf } from "../../admin/virtual-ip.js";
+import { heldBy, virtualIpOf } from "../../admin/virtual-ip.js";
 import { quoted } from "../../wire/shell.js";
 
 const COLUMNS: readonly Column<StatusRow>[] = [
@@ -38,7 +38,8 @@ const COLUMNS: readonly Column<StatusRow>[] = [
 
 const VIRTUAL_IP: Column<StatusRow> = {
   title: "VIRTUAL IP",
-  show: (row) => (row.holdsVirtualIp ? row.virtualIp : "-"),
+  show: (row) =>
+    row.virtualIps.length > 1 ? `${heldBy(row).length} of ${row.virtualIps.length}` : heldBy(row)[0],
 };
 
 function daysLeft(days: number | null): string {

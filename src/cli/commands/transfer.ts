@@ -2,7 +2,7 @@ import { randomUUID } from "node:crypto";
 import type { v1 } from "../../wire/index.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { askAny, askInTurn, pages, REPEAT_AFTER_MS } from "../../admin/ask.js";
-import { FOLLOWS_ADDRESS } from "../../wire/follows-address.js";
+import { addressNote } from "../../wire/follows-address.js";
 import { limits } from "../../wire/limits.js";
 import { usageError, type CliContext } from "../context.js";
 import { fullHandle } from "../handle-id.js";
@@ -59,7 +59,9 @@ export async function transfer(
   if (options.handle !== undefined) request.handleId = await fullHandle(context, options.handle, "--handle");
   if (options.dryRun === true) return showPlan(context, request);
   const begun = await askInTurn(context, "Transfer", request, REPEAT_AFTER_MS);
-  if (await movesNfsClients(context, begun.items)) context.say(`note: ${FOLLOWS_ADDRESS}`);
+  // The operation runs, whether or not the note can be had.
+  for (const note of await noteOf(context, request, begun.items).catch(() => []))
+    context.say(`note: ${note}`);
   const operation = begun.id;
   if (options.async === true) {
     printResponse(context, { kind: "Operation", operation, state: begun.state }, operation);
@@ -69,20 +71,17 @@ export async function transfer(
   return waitForOperation(context, operation);
 }
 
-/** Only for a note, so an error counts as no. */
-async function movesNfsClients(
+async function noteOf(
   context: CliContext,
+  request: v1.ITransferRequest,
   items: readonly { sessionId: number }[],
-): Promise<boolean> {
+): Promise<string[]> {
   const ids = new Set(items.map((item) => item.sessionId).filter((id) => id >= limits.proposedSessionIdMin));
-  if (ids.size === 0) return false;
-  try {
-    for await (const { sessions } of pages(context, "ListSessions", { stale: true }))
-      if (sessions.some(({ id, posix }) => posix && ids.has(id))) return true;
-  } catch {
-    // The operation runs all the same.
-  }
-  return false;
+  if (ids.size === 0) return [];
+  const moved: v1.ISessionRecord[] = [];
+  for await (const { sessions } of pages(context, "ListSessions", { stale: true }))
+    moved.push(...sessions.filter(({ id }) => ids.has(id)));
+  return addressNote(request, moved, (await askAny(context, "GetStatus")).virtualIps.length > 1);
 }
 
 function epoch(text = "0"): number {

@@ -12,7 +12,7 @@ import { ClusterDirectory } from "./cluster-directory.js";
 import { hostOf } from "./host-names.js";
 import { installCommands } from "./init.js";
 import { isUnicast } from "./keepalived.js";
-import { checkPlan, endpoint, withFlags } from "./plan.js";
+import { checkPlan, endpoint, withFlags, virtualAddresses } from "./plan.js";
 import { unfit } from "./this-host.js";
 
 /** Options of `holdfast add-host`. */
@@ -106,6 +106,9 @@ export async function addHost(given: CliContext, word: string, options: AddHostO
           ]),
       `Copy the bundle of ${host.name} to its host, and install it:`,
       ...installCommands(directory, host),
+      ...(virtualAddresses(plan).length > 1
+        ? ["Then give it virtual IPs:", "  holdfast addresses balance"]
+        : []),
     ].join("\n"),
   );
   return EXIT.ok;

@@ -5,7 +5,7 @@ import { isWithin } from "../../runtime/is-within.js";
 import { parseAddress } from "../../wire/address.js";
 import { KEEPALIVED_CONF, keepalivedConf } from "./keepalived.js";
 import { NFS_RULE, NFS_UNIT, nfsRule } from "./nfs-rule.js";
-import { ADMIN, endpoint, type Plan, type PlannedHost, virtualAddress } from "./plan.js";
+import { ADMIN, endpoint, type Plan, type PlannedHost, oneOrList, virtualAddresses } from "./plan.js";
 import { template, unitWord } from "./template.js";
 
 /** Where `install` puts things. The templates in deploy/ say the same. */
@@ -41,7 +41,7 @@ export function namedFiles({ users, domain, dav }: NamingFiles): string[] {
 /** A host's configuration, not yet checked. */
 export function configOf(plan: Plan, host: PlannedHost, data = DATA): Record<string, unknown> {
   const { ports } = plan;
-  const virtualIp = virtualAddress(plan);
+  const virtualIp = oneOrList(virtualAddresses(plan));
   const own = (port: number) => endpoint(host.address, port);
   // The virtual IP comes and goes, so only the wildcard address covers it.
   const forClients = (port: number) => (virtualIp === undefined ? own(port) : `0.0.0.0:${port}`);

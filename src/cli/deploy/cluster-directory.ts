@@ -24,7 +24,7 @@ import { Checksums } from "./checksums.js";
 import { difference } from "./difference.js";
 import { hearEachOther, KEEPALIVED_CONF } from "./keepalived.js";
 import { NFS_RULE, NFS_UNIT } from "./nfs-rule.js";
-import { ADMIN, checkPlan, endpointsOf, type Plan, type PlannedHost, virtualAddress } from "./plan.js";
+import { ADMIN, checkPlan, endpointsOf, type Plan, type PlannedHost, virtualAddresses } from "./plan.js";
 import { updateDocument } from "./plan-text.js";
 
 const CA_DAYS = 3_650;
@@ -183,7 +183,7 @@ export class ClusterDirectory {
   }
 
   certify(plan: Plan, host: PlannedHost): void {
-    const names = [...(plan.dnsNames ?? []), host.dnsName, host.address, virtualAddress(plan)];
+    const names = [...(plan.dnsNames ?? []), host.dnsName, host.address, ...virtualAddresses(plan)];
     new Authority(this.certs).issue(
       host.name,
       [...new Set(names.filter((name) => name !== undefined))],

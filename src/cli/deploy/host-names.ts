@@ -33,11 +33,26 @@ export async function hostOf(
   return { name, address: place, raftId };
 }
 
-/** The one address at which other machines reach a name; IPv4 if it has one. */
-export async function addressOf(name: string, flag: string, resolve: Resolver): Promise<string> {
-  const next = "give the IP address instead";
+const GIVE_ADDRESS = "give the IP address instead";
+
+async function addressOf(name: string, flag: string, resolve: Resolver): Promise<string> {
+  const all = await addressesOf(name, flag, resolve);
+  if (all.length > 1)
+    throw usageError(`${flag}: ${name} has several addresses (${all.join(", ")})`, GIVE_ADDRESS);
+  return all[0];
+}
+
+/** The addresses at which other machines reach a name; those of IPv4 if it has any. */
+export async function addressesOf(
+  name: string,
+  flag: string,
+  resolve: Resolver,
+): Promise<[string, ...string[]]> {
   const all = await resolve(name).catch((error: NodeJS.ErrnoException) => {
-    throw usageError(`${flag}: ${name} cannot be resolved (${error.code})`, `correct the name, or ${next}`);
+    throw usageError(
+      `${flag}: ${name} cannot be resolved (${error.code})`,
+      `correct the name, or ${GIVE_ADDRESS}`,
+    );
   });
   // Debian's /etc/hosts gives a host's own name the address 127.0.1.1.
   const usable = [...new Set(all)].filter((each) => !isLoopback(endpoint(each, 1)) && !/^fe80:/i.test(each));
@@ -45,8 +60,9 @@ export async function addressOf(name: string, flag: string, resolve: Resolver): 
     ? usable.filter((each) => isIPv4(each))
     : usable;
   if (address === undefined)
-    throw usageError(`${flag}: ${name} is ${all.join(", ")} here, which other hosts cannot reach`, next);
-  if (others.length > 0)
-    throw usageError(`${flag}: ${name} has several addresses (${[address, ...others].join(", ")})`, next);
-  return address;
+    throw usageError(
+      `${flag}: ${name} is ${all.join(", ")} here, which other hosts cannot reach`,
+      GIVE_ADDRESS,
+    );
+  return [address, ...others];
 }

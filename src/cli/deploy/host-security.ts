@@ -54,7 +54,7 @@ const SELINUX = note(
   "SELinux is enforcing, so keepalived cannot see whether the node is ready, and the virtual IP would stay at a dead one. Unless you have, run:",
   [
     "setsebool -P keepalived_connect_any on",
-    "semanage permissive -a keepalived_t   # optional: it also reads the watchdog's file, and moves the virtual IP sooner",
+    "semanage permissive -a keepalived_t   # it then reads the node's files: one virtual IP moves sooner, and several need that",
   ],
 );
 

@@ -15,8 +15,7 @@ import { quoted } from "../../wire/shell.js";
 import { ETC, FENCE_CONF, FENCE_KEYRING } from "./bundle.js";
 import { keyCommand } from "./ceph-setup.js";
 import { ClusterDirectory } from "./cluster-directory.js";
-import { addressOf, hostOf, type Resolver, systemResolver } from "./host-names.js";
-import { defaultVrrpId } from "./keepalived.js";
+import { addressesOf, hostOf, type Resolver, systemResolver } from "./host-names.js";
 import { mountCommands } from "./mount-commands.js";
 import { NFS_PORT } from "./nfs-rule.js";
 import { checkShares } from "./own-shares.js";
@@ -29,7 +28,9 @@ import {
   type Plan,
   type PlannedHost,
   STANDARD_PORTS,
-  virtualAddress,
+  oneOrList,
+  virtualAddresses,
+  vrrpIds,
   withFlags,
 } from "./plan.js";
 import { shellWords } from "./shell-words.js";
@@ -44,7 +45,7 @@ export interface InitOptions {
   readonly modes?: boolean;
   readonly storage?: string;
   readonly mount: string;
-  readonly vip?: string;
+  readonly vip?: readonly string[];
   readonly vrrpId?: number;
   readonly dnsName?: readonly string[];
   readonly uid: number;
@@ -60,6 +61,7 @@ const FLAGS = [
   [/^hosts: [^:]*: (\w+)/, "the $1 in --host"],
   [/^cluster\.members is too long.*/, "--host is given more than 9 times"],
   [/^(storage|mount|uid)\b/, "--$1"],
+  [/^virtualIp has/, "--vip is"],
   [/^virtualIp/, "--vip"],
   [/^vrrp\.id/, "--vrrp-id"],
   [/^dnsNames has/, "--dns-name is"],
@@ -154,7 +156,7 @@ export async function init(
     context.say(
       'note: VRRP stays on multicast, which many networks drop. For unicast, add "vrrp: { unicast: true }" to cluster.yaml and refresh again',
     );
-  const address = plan.dnsNames?.[0] ?? virtualAddress(plan) ?? plan.hosts[0]?.address ?? "";
+  const address = plan.dnsNames?.[0] ?? virtualAddresses(plan)[0] ?? plan.hosts[0]?.address ?? "";
   const reach = {
     smb: endpoint(address, plan.ports.smb),
     nfs: nfs && plan.ports.nfs ? endpoint(address, plan.ports.nfs) : undefined,
@@ -214,10 +216,12 @@ async function planOf(options: InitOptions, resolve: Resolver): Promise<Plan> {
   });
   await checkShares(shares);
   const fence = fenceOf(options);
-  const { name, storage, uid, vip } = options;
-  const isNamed = vip !== undefined && isDnsName(vip);
-  const virtualIp = isNamed ? await addressOf(vip, "--vip", resolve) : vip;
-  const dnsNames = [...(options.dnsName ?? []), ...(isNamed ? [vip] : [])];
+  const { name, storage, uid, vip = [] } = options;
+  // A name server rotates the addresses of a name.
+  const resolved = async (word: string) =>
+    isDnsName(word) ? (await addressesOf(word, "--vip", resolve)).sort() : word;
+  const virtualIp = oneOrList((await Promise.all(vip.map(resolved))).flat());
+  const dnsNames = [...(options.dnsName ?? []), ...vip.filter(isDnsName)];
   const nfs = exportsFrom(options.nfs ?? []);
   const hasNfs = nfs.length > 0;
   const settings = {
@@ -231,7 +235,7 @@ async function planOf(options: InitOptions, resolve: Resolver): Promise<Plan> {
   };
   if (virtualIp === undefined && options.vrrpId !== undefined)
     throw usageError("--vrrp-id needs a virtual IP", "add --vip");
-  const vrrp = { id: options.vrrpId ?? defaultVrrpId({ virtualIp }), unicast: true };
+  const vrrp = { id: options.vrrpId ?? vrrpIds({ virtualIp })[0], unicast: true };
   return checkPlan(
     {
       name,

@@ -6,7 +6,7 @@ import { isWithin } from "../../runtime/is-within.js";
 import { parseAddress } from "../../wire/address.js";
 import { ETC } from "./bundle.js";
 import { NFT } from "./nfs-rule.js";
-import { type Site, virtualAddress } from "./plan.js";
+import { type Site, virtualAddresses } from "./plan.js";
 import { attempt, interfaceFor, ownAddresses, STORAGE_LIMIT, unfit } from "./this-host.js";
 
 /** Where this package is installed. */
@@ -74,9 +74,9 @@ function checkInstalledNode({ name, cluster, member, data }: NodeConfig): void {
 }
 
 function checkVirtualIp(site: Site): void {
-  const address = virtualAddress(site);
-  if (address === undefined) return;
-  if (interfaceFor(address, true) === undefined)
+  if (site.virtualIp === undefined) return;
+  const address = virtualAddresses(site).find((each) => interfaceFor(each, true) === undefined);
+  if (address !== undefined)
     throw unfit(
       `the virtual IP ${address} is in no network of this host`,
       "correct cluster.yaml and run holdfast init --refresh",

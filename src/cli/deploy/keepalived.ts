@@ -1,18 +1,17 @@
 import { isIPv4 } from "node:net";
 import type { NodeConfig } from "../../node/config.js";
+import { priorityFile } from "../../node/virtual-ips/host.js";
 import { parseAddress } from "../../wire/address.js";
-import { endpoint, type Plan, type PlannedHost, virtualAddress } from "./plan.js";
+import { endpoint, type Plan, type PlannedHost, virtualAddresses, vrrpIds } from "./plan.js";
 import { lineOf, template, withLine } from "./template.js";
 
 export const KEEPALIVED_CONF = "keepalived.conf";
 
 const ID = "\tvirtual_router_id ";
 const SOURCE = "\tunicast_src_ip ";
+const ADDRESS = "$ADDRESS=";
+const INSTANCE = "vrrp_instance holdfast";
 const UNICAST = /^(\t#.*\n)*\tunicast_src_ip .*\n\tunicast_peer \{[^}]*\}\n/m;
-
-/** The last byte of the virtual IP, so that two clusters in one subnet differ. */
-export const defaultVrrpId = (plan: Pick<Plan, "virtualIp">): number =>
-  Number(virtualAddress(plan)?.split(".").at(-1)) || 255;
 
 /** keepalived takes only peers of the virtual IP's family, and at least one. */
 export function isUnicast({ virtualIp, vrrp, hosts }: Plan): boolean {
@@ -24,27 +23,55 @@ export function isUnicast({ virtualIp, vrrp, hosts }: Plan): boolean {
 export function keepalivedConf(plan: Plan, host: PlannedHost, data: string): string {
   const peers = plan.hosts.filter(({ name }) => name !== host.name).map(({ address }) => `\t\t${address}\n`);
   const unicast = isUnicast(plan) ? `${SOURCE}${host.address}\n\tunicast_peer {\n${peers.join("")}\t}\n` : "";
-  const lines = {
-    "$HEALTH=": endpoint(host.address, plan.ports.http),
-    "$DATA=": data,
-    "$ADDRESS=": plan.virtualIp ?? "",
-    [ID]: String(plan.vrrp?.id ?? defaultVrrpId(plan)),
-  };
+  const [addresses, ids] = [[plan.virtualIp ?? ""].flat(), vrrpIds(plan)];
+  const forAddress = (text: string, i: number) =>
+    withLine(withLine(text, ADDRESS, addresses[i] ?? ""), ID, String(ids[i]));
   let text = template(KEEPALIVED_CONF).replace(UNICAST, unicast);
-  for (const [start, value] of Object.entries(lines)) text = withLine(text, start, value);
-  return text;
+  text = withLine(withLine(text, "$HEALTH=", endpoint(host.address, plan.ports.http)), "$DATA=", data);
+  if (addresses.length === 1) return forAddress(text, 0);
+  const [head = "", body = ""] = text.split(INSTANCE);
+  const instances = virtualAddresses(plan).map((address, i) =>
+    forAddress(plannedInstance(address, i === 0, body), i),
+  );
+  return head.replace(/^#.*\n\$ADDRESS=.*\n\$INTERFACE=.*\n/m, "") + instances.join("\n");
 }
+
+/**
+ * The instance for one of several virtual IPs, whose priority the node sets. The first keeps the name that a single one has, so that
+ * a reload leaves it where it is. The exit of the node outweighs any priority that it has left behind.
+ */
+function plannedInstance(address: string, isFirst: boolean, body: string): string {
+  const file = priorityFile(address);
+  const tracking = body
+    .replaceAll(/^\t#.*\n/gm, "")
+    .replace("\t\tended\n", `\t\tended weight -200\n\t\t${file}\n`);
+  return [
+    ADDRESS,
+    "$INTERFACE=eth0",
+    `track_file ${file} {\n\tfile "\${DATA}/${file}"\n\tweight 1\n}`,
+    `${INSTANCE}${isFirst ? "" : `-${address}`}${tracking}`,
+  ].join("\n");
+}
+
+/** What precedes the first virtual IP, and then the part of each. */
+const sectionsOf = (conf: string): string[] => conf.split(/^(?=\$ADDRESS=)/m);
+const addressIn = (section: string): string[] => (lineOf(section, ADDRESS) ?? "").split("/");
 
 /** The host's interface that has an address, or with `onLink` the one whose subnet contains it. */
 type InterfaceFor = (address: string, onLink: boolean) => { name: string; prefix: number } | undefined;
 
 /** Fills in the interfaces and the prefix length. The hosts' own addresses may be in another network than the virtual IP. */
 export function completeKeepalived(conf: string, interfaceFor: InterfaceFor): string {
-  const [address = "", prefix] = (lineOf(conf, "$ADDRESS=") ?? "").split("/");
+  const [head, ...sections] = sectionsOf(conf);
+  return [head, ...sections.map((section) => completeSection(section, interfaceFor))].join("");
+}
+
+function completeSection(conf: string, interfaceFor: InterfaceFor): string {
+  const [address = "", prefix] = addressIn(conf);
   const link = interfaceFor(address, true);
   if (link === undefined) return conf;
   let text = withLine(conf, "$INTERFACE=", link.name);
-  text = withLine(text, "$ADDRESS=", `${address}/${prefix ?? link.prefix}`);
+  text = withLine(text, ADDRESS, `${address}/${prefix ?? link.prefix}`);
   const source = lineOf(conf, SOURCE);
   const own = source === undefined ? link : (interfaceFor(source, false) ?? link);
   return own.name === link.name ? text : withLine(text, "\tinterface ", own.name);
@@ -53,7 +80,10 @@ export function completeKeepalived(conf: string, interfaceFor: InterfaceFor): st
 /** False if hosts with these two files ignore each other's advertisements, so that both take the virtual IP. */
 export function hearEachOther(a: string, b: string): boolean {
   const channel = (conf: string) => `${lineOf(conf, ID)} ${lineOf(conf, SOURCE) !== undefined}`;
-  return channel(a) === channel(b);
+  const [before, after] = [sectionsOf(a).slice(1), sectionsOf(b).slice(1)];
+  return before.every((one) =>
+    after.every((other) => addressIn(one)[0] !== addressIn(other)[0] || channel(one) === channel(other)),
+  );
 }
 
 /** The hosts whose advertisements must arrive. With multicast the file names none, so they are the configuration's other members. */

@@ -1,7 +1,7 @@
 import { isIP, isIPv6 } from "node:net";
 import { z } from "zod";
 import { configSchema } from "../../node/config-schema.js";
-import { name } from "../../node/schema/fields.js";
+import { name, oneOrMore } from "../../node/schema/fields.js";
 import { problemOf, type Wording } from "../../node/schema/problems.js";
 import { respelled } from "../../node/schema/spellings.js";
 import { fieldsOf } from "../../node/schema/structure.js";
@@ -13,8 +13,10 @@ import { usageError } from "../usage-error.js";
 export const ADMIN = "admin";
 export const STANDARD_PORTS = { grpc: 7401, http: 7501, smb: 445, dav: 443, console: 7801 } as const;
 
+const VIRTUAL_IP = "an IPv4 address, with or without a prefix length";
 const VRRP_IDS = "a number from 1 to 255";
 const port = z.number().int().min(1).max(65_535);
+const isVirtualIp = (text: string) => z.union([z.ipv4(), z.cidrv4()]).safeParse(text).success;
 const isAddress = (text: string) => isIP(text) !== 0 && !text.includes("%") && !isUnspecified(text);
 
 /** The last label begins with a letter, or the resolver would take 192.0.2 for an address. */
@@ -57,11 +59,10 @@ export const siteSchema = z.strictObject({
     .min(0)
     .max(0xffff_fffe, "a uid below 4294967295")
     .describe("The uid of the service user on all hosts, which owns new files."),
-  virtualIp: z
-    .union([z.ipv4(), z.cidrv4()], "an IPv4 address, with or without a prefix length")
+  virtualIp: oneOrMore(z.string().refine(isVirtualIp, VIRTUAL_IP), VIRTUAL_IP)
     .optional()
     .describe(
-      "The IPv4 address for clients that keepalived moves between the hosts, with or without a prefix length.",
+      "The IPv4 address for clients that keepalived moves between the hosts, with or without a prefix length; or [a list of them](virtual-ips.md).",
     ),
 });
 
@@ -81,7 +82,7 @@ export const planSchema = siteSchema.extend({
         .max(255, VRRP_IDS)
         .optional()
         .describe(
-          "The VRRP router id, unique in the network. Default: from the last byte of the virtual IP.",
+          "The VRRP router id, unique in the network. Default: from the last byte of the virtual IP. In a list it is the id of the first, and the others have their defaults.",
         ),
       unicast: z
         .boolean()
@@ -160,14 +161,39 @@ export function checkPlan(raw: unknown, next: string): Plan {
     if (twice !== undefined)
       throw usageError(`two hosts have the ${field} ${twice}`, "give each host its own");
   }
-  const owner = plan.hosts.find(({ address }) => address === virtualAddress(plan));
+  const owner = plan.hosts.find(({ address }) => virtualAddresses(plan).includes(address));
   if (owner !== undefined)
     throw usageError(`the virtual IP is the address of ${owner.name}`, "choose an address that no host has");
+  checkVrrpIds(plan);
   return plan;
 }
 
-export const virtualAddress = ({ virtualIp }: Pick<Site, "virtualIp">): string | undefined =>
-  virtualIp?.split("/")[0];
+function checkVrrpIds(plan: Plan): void {
+  const [addresses, ids] = [virtualAddresses(plan), vrrpIds(plan)];
+  for (const [i, id] of ids.entries()) {
+    if (ids.indexOf(id) === i) continue;
+    const [first, second] = [addresses[ids.indexOf(id)], addresses[i]];
+    if (first === second) throw usageError(`the virtual IP ${first} is given twice`, "remove one");
+    throw usageError(
+      `the virtual IPs ${first} and ${second} would both have the VRRP router id ${id}`,
+      "choose addresses whose last bytes differ from each other, and from the id of the first",
+    );
+  }
+}
+
+/** Without their prefix lengths. */
+export const virtualAddresses = ({ virtualIp = [] }: Pick<Site, "virtualIp">): string[] =>
+  [virtualIp].flat().map((each) => each.replace(/\/.*/, ""));
+
+/** The last byte of each virtual IP, so that two clusters in one subnet differ, and an id does not depend on the rest of the list. */
+export const vrrpIds = (plan: Pick<Plan, "virtualIp" | "vrrp">): number[] =>
+  virtualAddresses(plan).map(
+    (address, i) => (i === 0 && plan.vrrp?.id) || Number(address.split(".").at(-1)) || 255,
+  );
+
+/** A single virtual IP is written without a list, as every release reads it. */
+export const oneOrList = (addresses: string[]): string | string[] | undefined =>
+  addresses.length > 1 ? addresses : addresses[0];
 
 export const endpoint = (address: string, number: number): string =>
   `${isIPv6(address) ? `[${address}]` : address}:${number}`;

@@ -4,8 +4,8 @@ import type { Change } from "./changes.js";
 import { contentOf, isFromBundle, KEEPALIVED } from "./installed-files.js";
 
 const ORIGINAL = `${KEEPALIVED}.before-holdfast`;
-/** What makes keepalived do more than hold our virtual IP. */
-const OTHER_WORK = /^\s*(vrrp_instance\s+(?!holdfast\s)\S|virtual_server\s|include\w*\s)/m;
+/** What makes keepalived do more than hold our virtual IPs. */
+const OTHER_WORK = /^\s*(vrrp_instance\s+(?!holdfast(-[\d.]+)?\s)\S|virtual_server\s|include\w*\s)/m;
 
 /** Where the operator's own configuration is, if the host had one. */
 export const originalKeepalived = (): string | undefined =>

@@ -58,6 +58,8 @@ export async function upgrade(context: CliContext, options: UpgradeOptions): Pro
     pause: () => sleep(LOOK_MS),
   };
   await rollingUpgrade(upgrader, target, Math.max(STEADY, options.waitMs / LOOK_MS));
+  if (rows.some(({ virtualIps }) => virtualIps.length > 1))
+    context.out("A node that restarts gives its virtual IPs away. Next: holdfast addresses balance");
   return EXIT.ok;
 }
 

@@ -67,7 +67,11 @@ export function addDeploy(program: Command): void {
       "export the shares over NFS: '192.0.2.0/24(rw)' with --modes, or 192.0.2.0/24=user:anna; repeat for each",
       collect,
     )
-    .option("--vip <ip[/prefix]>", "virtual IP for clients, run by keepalived; or a DNS name for it")
+    .option(
+      "--vip <ip[/prefix]>",
+      "virtual IP for clients, run by keepalived; or a DNS name for it; repeat for each",
+      collect,
+    )
     .option(
       "--dns-name <name>",
       "a name by which clients reach the cluster, for the certificates; repeat for each",

@@ -86,7 +86,12 @@ function nodeRow(node: NodeView, quorum: boolean, forbidden: string): Element {
         { class: "whole" },
         el("b", {}, node.name),
         node.leads && el("span", { class: "tag good" }, "leader"),
-        node.holdsVirtualIp && el("span", { class: "tag" }, "virtual IP"),
+        node.holdsVirtualIp &&
+          el(
+            "span",
+            { class: "tag", title: node.virtualIps?.join(", ") ?? "" },
+            (node.virtualIps?.length ?? 1) > 1 ? `${node.virtualIps?.length} virtual IPs` : "virtual IP",
+          ),
         node.state === "down" && el("span", { class: "tag bad" }, "down"),
         node.state === "drained" && el("span", { class: "tag" }, "drained"),
       ),

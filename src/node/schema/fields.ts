@@ -34,3 +34,7 @@ export const principalEntry = z
     (text) => !/^(sid:|group:S-1-)/.test(text) || parseSid(text.replace(/^\w+:/, "")) !== null,
     "a SID such as S-1-5-21-1-2-3-1104 after the colon",
   );
+
+/** One value, or a list of them. `expected` is the error's text for anything else. */
+export const oneOrMore = (one: z.ZodType<string>, expected: string) =>
+  z.union([one, z.array(one).min(1)], expected);

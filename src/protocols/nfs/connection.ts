@@ -13,6 +13,7 @@ import { INSECURE_PORT } from "./mount-failures.js";
 
 /** A socket, or its stand-in. */
 export interface Transport {
+  readonly localAddress?: string;
   /** Resolves when the kernel has taken the bytes, or the socket has closed. */
   send(pieces: readonly Uint8Array[]): Promise<void>;
   setReading(reads: boolean): void;
@@ -49,6 +50,10 @@ export class ServerConnection implements Connection {
       this.reset();
     });
     this.sessionTimer = server.runtime.scheduler.after(limits.nfsSessionWithinMs, () => this.reset());
+  }
+
+  get localAddress(): string {
+    return this.transport.localAddress ?? "";
   }
 
   get heldUpMs(): number {

@@ -16,6 +16,11 @@ export interface NfsParts {
   keepsClientRecords(): boolean;
   /** How long a silent client keeps its opens and locks. */
   readonly stateMs: number;
+  /**
+   * The virtual IPs after the first. Each is a server of its own, with its own client ids: Linux uses one session at all addresses of
+   * a server owner, and a session is served by one node.
+   */
+  readonly furtherAddresses?: readonly string[];
   isDrained?(): boolean;
 }
 
@@ -27,6 +32,8 @@ export interface Connection {
   readonly isPrivileged: boolean;
   /** Committed before the connection was established (`accept-floor.ts`). */
   readonly revision: number;
+  /** The address that the client has reached. */
+  readonly localAddress: string;
   readonly isEnded: boolean;
   /** The last time, on the monotonic clock, at which the node did not read it. */
   readonly heldUpMs: number;

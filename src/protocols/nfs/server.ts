@@ -5,7 +5,7 @@ import { every } from "../../runtime/wait.js";
 import { limits } from "../../wire/limits.js";
 import { ipOf } from "../../wire/networks.js";
 import { doneWith } from "../../wire/piece.js";
-import type { Listener, Protocol } from "../api.js";
+import { type Listener, localAddressOf, type Protocol } from "../api.js";
 import { ListenPause } from "../listen-pause.js";
 import { AcceptFloor } from "./accept-floor.js";
 import { Clients } from "./clients.js";
@@ -108,6 +108,7 @@ export function nfsProtocol(parts: NfsParts, listener: Listener): Protocol {
 /** Serves one client until its socket closes. */
 function serve(server: NfsServer, socket: Socket, revision: number): ServerConnection {
   const transport: Transport = {
+    localAddress: localAddressOf(socket),
     send: (pieces) =>
       new Promise((resolve) => {
         socket.cork();

@@ -3,7 +3,7 @@ import { RejectionLog } from "../../auth/users/rejection-log.js";
 import { readInto } from "../../runtime/read-into.js";
 import { limits } from "../../wire/limits.js";
 import { doneWith } from "../../wire/piece.js";
-import type { Listener, Protocol } from "../api.js";
+import { type Listener, localAddressOf, type Protocol } from "../api.js";
 import { ListenPause } from "../listen-pause.js";
 import { requestsFor, Turns } from "../turns.js";
 import { ServerConnection } from "./connection.js";
@@ -60,6 +60,10 @@ export function smbProtocol(
     name: "smb",
     start,
     needsAddress: () => [...sockets.keys()].some(({ isClosing, isEnded }) => isClosing && !isEnded),
+    async release(address) {
+      const leaving = [...sockets].filter(([, socket]) => localAddressOf(socket) === address);
+      await Promise.all(leaving.map(([connection]) => connection.closeGracefully()));
+    },
     prepareStop: () => void drain(),
     drain,
     close() {

@@ -9,11 +9,11 @@ import type { Socket } from "node:net";
 import type { Ingress } from "../../access/exposure.js";
 import type { FileNode } from "../../filenode/api.js";
 import type { Runtime } from "../../runtime/api.js";
-import { every } from "../../runtime/wait.js";
+import { every, sleep } from "../../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { limits } from "../../wire/limits.js";
 import { shareNamed } from "../../wire/share-key.js";
-import type { Listener, Protocol } from "../api.js";
+import { type Listener, localAddressOf, type Protocol } from "../api.js";
 import { enforceHeaderTimeout } from "../header-timeout.js";
 import { limitPipelining } from "../pipelining.js";
 import type { GuessGuard } from "../../auth/users/guess-guard.js";
@@ -72,6 +72,9 @@ const SILENCE_MS = 60_000;
 const KEPT_MS = 75_000;
 /** Running requests get so long at an ordered stop. */
 const DRAIN_MS = 5_000;
+/** And so long when their virtual IP moves, for which its other clients wait. */
+const RELEASE_MS = 1_000;
+const RELEASE_LOOK_MS = 10;
 /** What a rejected client still sends is read for so long, or it would see a broken connection in place of the response. */
 const READ_ON_MS = 2_000;
 /** How often a forwarded request checks that its target is up. */
@@ -108,6 +111,7 @@ export function webdavProtocol(parts: DavParts, listener: Listener): Protocol {
     },
     reload: () => parts.certificate?.reload(),
     abandon: () => dav.abandon(),
+    release: (address) => dav.release(address),
     async drain() {
       listener.close();
       await dav.drain();
@@ -187,6 +191,21 @@ class WebDav {
   abandon(): void {
     for (const socket of this.pending.keys()) this.abandoned.add(socket);
     for (const socket of this.sockets) socket.destroy();
+  }
+
+  /** A request that outlasts the wait is abandoned: its client repeats it at the next node. */
+  async release(address: string): Promise<void> {
+    const { clock, scheduler } = this.parts.runtime;
+    const isLeaving = (socket: Socket) => localAddressOf(socket) === address;
+    const running = () => [...this.pending].filter(([socket]) => isLeaving(socket));
+    const untilMs = clock.monotonicMs() + RELEASE_MS;
+    while (running().length > 0 && clock.monotonicMs() < untilMs) {
+      for (const [, response] of running())
+        if (!response.headersSent) response.setHeader("connection", "close");
+      await sleep(scheduler, RELEASE_LOOK_MS);
+    }
+    for (const [socket] of running()) this.abandoned.add(socket);
+    for (const socket of this.sockets) if (isLeaving(socket)) socket.destroy();
   }
 
   async drain(): Promise<void> {

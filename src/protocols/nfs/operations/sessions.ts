@@ -74,7 +74,8 @@ export const exchangeId: Operation = async (compound, args, result) => {
   args.array(1, () => [args.opaque(), args.opaque(), args.u64(), args.u32()]);
   const known = EXCHGID4_FLAG_MASK_A | (compound.minorVersion > 1 ? EXCHGID4_FLAG_SUPP_FENCE_OPS : 0);
   if (flags & ~known) throw new NfsError("INVAL");
-  const guid = clientGuidOf(connection.address, owner);
+  const at = server.furtherAddresses?.includes(connection.localAddress) ? `@${connection.localAddress}` : "";
+  const guid = clientGuidOf(connection.address + at, owner);
   const clientId = clientIdOf(guid, verifier);
   const client = await find(compound, clientId);
   if (client === null) {
@@ -86,7 +87,11 @@ export const exchangeId: Operation = async (compound, args, result) => {
   result.u64(clientId).u32(client?.nextSessionNumber ?? FIRST_SESSION);
   result.u32(EXCHGID4_FLAG_USE_NON_PNFS + (client ? EXCHGID4_FLAG_CONFIRMED_R : 0)).u32(SP4_NONE);
   // The server's owner, its scope, and no implementation id.
-  result.u64(0).string(server.clusterUid()).string(server.clusterUid()).u32(0);
+  result
+    .u64(0)
+    .string(server.clusterUid() + at)
+    .string(server.clusterUid())
+    .u32(0);
 };
 
 /** channel_attrs4 has header padding before the limits, and RDMA after them. */
