@@ -10,6 +10,8 @@ export const ADDRESSES = {
 /** The further hosts of a storage that runs on three. */
 export const MORE_STORAGE = { storage2: "10.77.0.21", storage3: "10.77.0.22" } as const;
 export const VIRTUAL_IP = "10.77.0.10";
+/** For a lab with several. */
+export const VIRTUAL_IPS = [10, 11, 12, 13, 14, 15].map((last) => `10.77.0.${last}`);
 /** Resolves to the virtual IP on every host. */
 export const CLUSTER_NAME = "holdfast";
 export const PORTS = { grpc: 7401, http: 7501, smb: 445, dav: 8080 } as const;

@@ -10,7 +10,7 @@ import type { PlannedHost } from "../../src/cli/deploy/plan.js";
 import { PASSWORD } from "../../src/testing/smb/talker.js";
 import { SERVICE_ID } from "../service-user.js";
 import { until } from "../until.js";
-import { ADDRESSES, MORE_STORAGE, NFS_PORT, NODE_NAMES, PORTS } from "./addresses.js";
+import { ADDRESSES, MORE_STORAGE, NFS_PORT, NODE_NAMES, PORTS, VIRTUAL_IP } from "./addresses.js";
 import { cephKernelStorage, cephStorage } from "./ceph.js";
 import { glusterStorage } from "./gluster.js";
 import type { Host } from "./host.js";
@@ -45,6 +45,8 @@ export interface LabOptions {
   readonly storage: StorageKind;
   /** Runs keepalived on each node's host. */
   readonly virtualIp?: boolean;
+  /** Its addresses, if there are several. */
+  readonly virtualIps?: string[];
   /** Exports every continuously available share over NFS to the lab's network, as anna. */
   readonly servesNfs?: boolean;
   /** Each is a directory of its name on the storage, unless it has a `path`. Default: one share, `demo`. */
@@ -97,12 +99,15 @@ export class Lab {
   readonly storageHost: Host;
   /** That one and, for GlusterFS, two more. */
   readonly storageHosts: Servers;
+  /** For the next `configure`, and the next start of keepalived. */
+  virtualIps: string[];
 
   private constructor(
     readonly network: Network,
     private readonly storage: Storage,
     readonly options: LabOptions,
   ) {
+    this.virtualIps = options.virtualIps ?? [VIRTUAL_IP];
     this.directory = network.directory;
     this.mountPoint = join(network.directory, "mnt");
     this.client = network.host("client");
@@ -114,6 +119,7 @@ export class Lab {
         storage,
         mountPoint: this.mountPoint,
         data: options.dataDirectory?.(name) ?? join(network.directory, name, "data"),
+        virtualIps: () => this.virtualIps,
         hasKeepalived: options.virtualIp === true,
       });
     this.nodes = [node("n1"), node("n2"), node("n3")];
@@ -197,6 +203,7 @@ export class Lab {
   configure(node: LabNode, more: object = {}): void {
     const plan = labPlan({
       hasVirtualIp: this.options.virtualIp === true,
+      virtualIps: this.virtualIps,
       mount: this.mountPoint,
       settings: {
         ...{ shares: this.#shares(), users: this.usersFile, insecure: true, tls: null, console: null },

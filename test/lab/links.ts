@@ -47,6 +47,10 @@ export async function delayPackets(host: Host, delayMs: number, packetsPerSecond
   await tc(host, `qdisc replace dev eth0 root tbf ${rate} latency ${delayMs}ms`);
 }
 
+export function limitRate(host: Host, megabits: number): Promise<void> {
+  return tc(host, `qdisc replace dev eth0 root tbf rate ${megabits}mbit burst 256kb latency 50ms`);
+}
+
 /** Ends loss and delay. */
 export async function restoreLink(host: Host): Promise<void> {
   for (const qdisc of ["root", "clsact"]) await host.run(["tc", "qdisc", "del", "dev", "eth0", qdisc]);

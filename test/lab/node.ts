@@ -18,6 +18,7 @@ interface NodeSetup {
   readonly mountPoint: string;
   readonly data: string;
   readonly hasKeepalived: boolean;
+  virtualIps(): string[];
 }
 
 /** A host with its mount, its Holdfast node and the node's watchdog, and what can happen to them. */
@@ -33,6 +34,8 @@ export class LabNode {
   readonly configFile: string;
   /** Added to the node's environment from its next start on. */
   environment: Readonly<Record<string, string>> = {};
+  /** The directory of another build, which the node runs from its next start on. */
+  program: string | undefined;
   /** True from `die` until `thaw` or `reboot`. */
   isDead = false;
   process: ChildProcess | undefined;
@@ -71,7 +74,7 @@ export class LabNode {
     const command = [
       node,
       ...NODE_FLAGS,
-      join(checkout, "bin", "holdfast.js"),
+      join(this.program ?? checkout, "bin", "holdfast.js"),
       "node",
       "--config",
       this.configFile,
@@ -137,7 +140,7 @@ export class LabNode {
   /** Starts what a host starts at boot, once it has mounted. */
   startServices(): void {
     this.start();
-    if (this.setup.hasKeepalived) startKeepalived(this.host, this.data);
+    if (this.setup.hasKeepalived) startKeepalived(this.host, this.data, this.setup.virtualIps());
   }
 
   /** Mounts the storage and waits until the mount answers. */

@@ -3,12 +3,17 @@ import { SERVICE_ID } from "../service-user.js";
 import { ADDRESSES, NODE_NAMES, PORTS, VIRTUAL_IP } from "./addresses.js";
 
 /** The lab as `holdfast init` would describe it in cluster.yaml. */
-export function labPlan({ hasVirtualIp = false, mount = "/srv/holdfast", settings = {} }): Plan {
+export function labPlan({
+  hasVirtualIp = false,
+  virtualIps = [VIRTUAL_IP],
+  mount = "/srv/holdfast",
+  settings = {},
+}): Plan {
   const plan = {
     name: "lab",
     hosts: NODE_NAMES.map((name, i) => ({ name, address: ADDRESSES[name], raftId: i + 1 })),
     lastRaftId: NODE_NAMES.length,
-    ...(hasVirtualIp ? { virtualIp: VIRTUAL_IP, vrrp: {} } : {}),
+    ...(hasVirtualIp ? { virtualIp: virtualIps, vrrp: {} } : {}),
     ports: { ...STANDARD_PORTS, ...PORTS },
     storage: "other",
     mount,

@@ -1,16 +1,25 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { Agent, request } from "node:https";
+import http from "node:http";
+import https from "node:https";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "../../src/client/index.js";
 import type { ClientTls } from "../../src/client/options.js";
-import { type Command, SMB2_CLOSE, SMB2_LOGOFF, SMB2_WRITE } from "../../src/protocols/smb/wire/header.js";
+import {
+  type Command,
+  SMB2_CLOSE,
+  SMB2_LOCK,
+  SMB2_LOGOFF,
+  SMB2_WRITE,
+} from "../../src/protocols/smb/wire/header.js";
 import { STATUS_OBJECT_NAME_NOT_FOUND } from "../../src/protocols/smb/wire/status.js";
 import { context, fixed } from "../../src/testing/smb/talker.js";
-import { VIRTUAL_IP } from "../lab/addresses.js";
+import { NFS_PORT, PORTS, VIRTUAL_IP } from "../lab/addresses.js";
 import { PASSWORD } from "../lab/lab.js";
 import { WITHIN_MS } from "../lab/processes.js";
 import { TcpSmbClient } from "../lab/smb.js";
+import { NfsTalker, overTcp } from "../protocols/nfs/client.js";
+import * as ops from "../protocols/nfs/operations.js";
 import { until } from "../until.js";
 import { contentOf } from "./coherence.js";
 
@@ -19,6 +28,11 @@ const PACE_MS = 20;
 const RETRY_MS = 50;
 const CONNECT_MS = 1_000;
 const PERSISTENT = 2;
+const EXCLUSIVE_AT_ONCE = 0x12;
+/** Beyond all that is written. */
+const LOCKED_BYTE = 2 ** 30;
+const LOCK_INFO =
+  '<lockinfo xmlns="DAV:"><lockscope><exclusive/></lockscope><locktype><write/></locktype></lockinfo>';
 /**
  * A client whose request the dead host has acknowledged sends nothing more, and so gets no reset from the virtual IP's new
  * host. Without TCP keepalive it would wait for its own timeout.
@@ -33,11 +47,15 @@ export interface Client {
   close(): Promise<void>;
 }
 
+interface LockingClient extends Client {
+  lock(): Promise<unknown>;
+}
+
 /** A library client whose session begins at the first of `nodes`, with a persistent handle and a lock. */
 export async function libraryClient(name: string, node: string, tls?: ClientTls): Promise<Client> {
   const session = await connect({ nodes: [node], deadlineMs: WITHIN_MS, ...(tls && { tls }) });
   const handle = await session.open(`demo:/${name}`, { disposition: "create" });
-  await handle.lock({ offset: 2 ** 30, length: 1 });
+  await handle.lock({ offset: LOCKED_BYTE, length: 1 });
   return {
     name,
     write: (offset, data) => handle.write(offset, data),
@@ -46,14 +64,14 @@ export async function libraryClient(name: string, node: string, tls?: ClientTls)
 }
 
 /** An SMB client at the virtual IP with a persistent handle, which it reconnects as in MS-SMB2 3.2.4.4. */
-export async function smbClient(name: string): Promise<Client> {
+export async function smbClient(name: string, address = VIRTUAL_IP): Promise<LockingClient> {
   const [guid, createGuid] = [randomBytes(16), randomBytes(16)];
   let talker: TcpSmbClient | undefined;
   let file: Buffer | undefined;
   const open = async (): Promise<void> => {
     const previous = talker?.sessionId ?? 0n;
     talker?.socket.destroy();
-    const next = await TcpSmbClient.connect(VIRTUAL_IP, guid, CONNECT_MS).catch(() => null);
+    const next = await TcpSmbClient.connect(address, guid, CONNECT_MS).catch(() => null);
     if (next === null) return;
     talker = next;
     next.socket.setKeepAlive(true, KEEPALIVE_MS);
@@ -98,6 +116,10 @@ export async function smbClient(name: string): Promise<Client> {
       call(SMB2_WRITE, (id) =>
         Buffer.concat([fixed(49, { u16_2: 112, u32_4: data.length, u64_8: offset, b_16: id }), data]),
       ),
+    lock: () =>
+      call(SMB2_LOCK, (id) =>
+        fixed(48, { u16_2: 1, b_8: id, u64_24: LOCKED_BYTE, u64_32: 1, u32_40: EXCLUSIVE_AT_ONCE }),
+      ),
     async close() {
       clearInterval(watch);
       await call(SMB2_CLOSE, (id) => fixed(24, { b_8: id }));
@@ -107,34 +129,60 @@ export async function smbClient(name: string): Promise<Client> {
   };
 }
 
-/** A WebDAV client at the virtual IP. It puts the whole file each time, and again after a reset or a 503. */
-export function davClient(name: string, ca: string): Client {
-  const agent = new Agent({ keepAlive: true, ca });
+/** An NFS client like a hard mount. */
+export async function nfsClient(name: string, address: string): Promise<LockingClient> {
+  const dial = () => until(`${address} accepts a connection`, WITHIN_MS, () => overTcp(NFS_PORT, address));
+  const talker = await new NfsTalker(dial, "client").mount();
+  const file = await talker.create(name);
+  return {
+    name,
+    write: (offset, data) => talker.write(file, offset, data),
+    lock: () => talker.on(file.fh, ops.lock(file.stateid, { offset: BigInt(LOCKED_BYTE), length: 1n })),
+    close: () => talker.disconnect(),
+  };
+}
+
+/** A WebDAV client, without TLS if `ca` is null. It puts the whole file each time, and again after a reset or a 503. */
+export function davClient(name: string, ca: string | null, host = VIRTUAL_IP): LockingClient {
+  const agent = ca === null ? new http.Agent({ keepAlive: true }) : new https.Agent({ keepAlive: true, ca });
+  const target = {
+    host,
+    path: `/demo/${name}`,
+    auth: `anna:${PASSWORD}`,
+    agent,
+    ...(ca === null && { port: PORTS.dav }),
+  };
+  const headers: Record<string, string> = {};
   let content = Buffer.alloc(0);
-  const put = () =>
-    new Promise<number>((resolve) => {
-      const target = { host: VIRTUAL_IP, path: `/demo/${name}` };
-      request({ ...target, method: "PUT", auth: `anna:${PASSWORD}`, agent }, (response) =>
-        resolve(response.resume().statusCode ?? 0),
-      )
+  const send = (method: string, body: Buffer | string) =>
+    new Promise<http.IncomingMessage | null>((resolve) => {
+      (ca === null ? http : https)
+        .request({ ...target, method, headers }, (response) => resolve(response.resume()))
         .on("socket", (socket) => socket.setKeepAlive(true, KEEPALIVE_MS))
-        .on("error", () => resolve(0))
-        .end(content);
+        .on("error", () => resolve(null))
+        .end(body);
     });
+  const call = async (method: string, body: Buffer | string) => {
+    for (const untilMs = performance.now() + WITHIN_MS; performance.now() < untilMs; await sleep(RETRY_MS)) {
+      const response = await send(method, body);
+      if (response === null || response.statusCode === 503) continue;
+      assert.ok(
+        [201, 204].includes(response.statusCode ?? 0),
+        `the WebDAV client got status ${response.statusCode}`,
+      );
+      return response;
+    }
+    return assert.fail("the WebDAV client has given up");
+  };
   return {
     name,
     async write(offset, data) {
       content = Buffer.concat([content.subarray(0, offset), data, content.subarray(offset + data.length)]);
-      for (
-        const untilMs = performance.now() + WITHIN_MS;
-        performance.now() < untilMs;
-        await sleep(RETRY_MS)
-      ) {
-        const status = await put();
-        if (status === 201 || status === 204) return;
-        assert.ok(status === 0 || status === 503, `the WebDAV client got status ${status}`);
-      }
-      assert.fail("the WebDAV client has given up");
+      await call("PUT", content);
+    },
+    async lock() {
+      headers["timeout"] = "Second-3600";
+      headers["if"] = `(${String((await call("LOCK", LOCK_INFO)).headers["lock-token"])})`;
     },
     close: async () => agent.destroy(),
   };
@@ -177,7 +225,10 @@ export class Writer {
   private isOver = false;
   private readonly running: Promise<void>;
 
-  constructor(readonly client: Client) {
+  constructor(
+    readonly client: Client,
+    private readonly paceMs = PACE_MS,
+  ) {
     this.running = this.run().catch((error: unknown) => void (this.failure = error));
   }
 
@@ -205,7 +256,7 @@ export class Writer {
   }
 
   private async run(): Promise<void> {
-    for (; !this.isOver; await sleep(PACE_MS)) {
+    for (; !this.isOver; await sleep(this.paceMs)) {
       const [block, begunMs] = [randomBytes(BLOCK), performance.now()];
       await this.client.write(this.content.length, block);
       this.content = Buffer.concat([this.content, block]);

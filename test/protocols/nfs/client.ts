@@ -40,7 +40,8 @@ export async function overTcp(port: number, host = "127.0.0.1", from?: string): 
   const socket = connect({ port, host, noDelay: true, ...(from ? { localAddress: from } : {}) });
   socket.on("data", (bytes: Buffer) => calls.framer.take(bytes)).on("close", () => calls.end());
   await once(socket, "connect");
-  socket.on("error", () => {});
+  // A request that a dead host has acknowledged gets no reset otherwise.
+  socket.setKeepAlive(true, 1_000).on("error", () => {});
   return {
     call(record) {
       socket.write(record);

@@ -1,0 +1,78 @@
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { VIRTUAL_IPS } from "../lab/addresses.js";
+import type { Guest } from "../lab/guest/guest.js";
+import { mountNfs, startNfsClient } from "../lab/guest/nfs-mount.js";
+import { useLab } from "../lab/mocha.js";
+import { EVEN, LONG_TIMEOUTS, Scene } from "../shared-storage/virtual-ips/scene.js";
+import { mount, onStorage } from "./client.js";
+import { NFS_PACKAGES } from "./nfs/client.js";
+import { Writer, writerRepeating } from "./writer.js";
+
+/** At n1 and at n2. */
+const ADDRESSES = VIRTUAL_IPS.slice(0, 2);
+
+describe("Linux 6.1 with mounts at two virtual IPs", function () {
+  this.timeout(900_000);
+  const lab = useLab(
+    {
+      storage: "local",
+      virtualIp: true,
+      virtualIps: VIRTUAL_IPS,
+      servesNfs: true,
+      config: () => LONG_TIMEOUTS,
+    },
+    NFS_PACKAGES,
+  );
+  const writers: Writer[] = [];
+  const goOn = () => Promise.all(writers.map((writer) => writer.progress()));
+  let scene: Scene;
+  let guest: Guest;
+
+  before(async () => {
+    scene = Scene.in(lab());
+    guest = await startNfsClient(lab().network, 1);
+    await scene.untilSpread(EVEN);
+  });
+  after(() => writers.forEach((writer) => writer.end()));
+
+  it("no session changes its node, with nconnect, max_connect and multichannel", async () => {
+    for (const [i, address] of ADDRESSES.entries()) {
+      await mountNfs(guest, `${address}:/demo`, `/nfs${i}`, ["vers=4.1", "nconnect=2", "max_connect=4"]);
+      await mount(guest, address, `/smb${i}`, "multichannel", "max_channels=2");
+      writers.push(
+        new Writer(guest, `/nfs${i}`, `nfs${i}`, writerRepeating([])),
+        new Writer(guest, `/smb${i}`, `smb${i}`),
+      );
+    }
+    for (let round = 0; round < 10; round++) await goOn();
+    const sessions = await lab().items<{ owner: string; epoch: number }>("sessions");
+    assert.deepEqual(sessions.map(({ owner, epoch }) => `${owner} ${epoch}`).sort(), [
+      "n1 1",
+      "n1 1",
+      "n2 1",
+      "n2 1",
+    ]);
+    const rows = (await scene.addresses()).slice(0, 2);
+    assert.deepEqual(
+      rows.flatMap((row) => [row.smbConnections, row.nfsConnections]),
+      [2, 2, 2, 2],
+    );
+  });
+
+  for (const command of [`addresses move ${ADDRESSES[0]} --to n2`, "addresses balance", "drain n2"])
+    it(`writers keep their locks and bytes through ${command}`, async () => {
+      for (const writer of writers) writer.longestMs = 0;
+      await scene.holdfast(command);
+      await goOn();
+      console.log(
+        `      ${writers.map(({ name, longestMs }) => `${name}: ${Math.round(longestMs)} ms`).join(", ")}`,
+      );
+      const locks = await scene.holdfast("locks -o wide");
+      for (const { name, acknowledged, longestMs } of writers) {
+        assert.ok(readFileSync(onStorage(lab(), name), "utf8").startsWith(acknowledged), name);
+        assert.ok(locks.includes(`/${name}`), `${name} has no lock`);
+        assert.ok(longestMs < 10_000, `${name} has waited for a timeout`);
+      }
+    });
+});

@@ -1,0 +1,100 @@
+import assert from "node:assert/strict";
+import { VIRTUAL_IP, VIRTUAL_IPS } from "../../lab/addresses.js";
+import { must, shell } from "../../lab/bare-hosts.js";
+import type { Host } from "../../lab/host.js";
+import { useDeployment } from "../../lab/mocha.js";
+import { EVEN, type Pauses, Scene } from "./scene.js";
+
+const all = (ms: number): Pauses => ({ smb: ms, nfs: ms, dav: ms });
+/** The SMB client repeats a refused connection after 50 ms, and a pause includes the 100 ms between two writes. */
+const MOVE: Pauses = { smb: 650, nfs: 1_500, dav: 1_500 };
+
+describe("six virtual IPs in the manual's deployment on CephFS", function () {
+  this.timeout(900_000);
+  const site = useDeployment({ storage: "ceph" }, { nft: "nftables" });
+  const late: string[] = [];
+  let scene: Scene;
+  let holders: Map<string, string>;
+
+  /** Notes the pauses above `own` at the addresses that have moved, and above `others` at the rest. */
+  async function measure(
+    what: string,
+    change: () => unknown,
+    spread: Record<string, number>,
+    own: Pauses,
+    others = all(1_000),
+  ) {
+    const before = holders;
+    holders = await scene.through(async () => {
+      await change();
+      return scene.untilSpread(spread);
+    });
+    for (const [hasMoved, bounds] of [
+      [true, own],
+      [false, others],
+    ] as const) {
+      const pauses = scene.pausesAt((address) => (before.get(address) !== holders.get(address)) === hasMoved);
+      const line = `${what}, at the ${hasMoved ? "moved" : "other"} addresses: ${JSON.stringify(pauses)} ms`;
+      console.log(`      ${line}`);
+      if (pauses.smb > bounds.smb || pauses.nfs > bounds.nfs || pauses.dav > bounds.dav) late.push(line);
+    }
+  }
+
+  it("a cluster with one gets five more while its clients write", async () => {
+    const { operator, hosts } = site();
+    await site().setUp({ "ports.nfs": 2049, "settings.shares.0.nfs": "10.77.0.0/24=user:anna" });
+    // The lab's systemctl cannot run the unit that loads it.
+    for (const host of hosts) await must(host, "nft --file /etc/holdfast/nfs.nft");
+    scene = new Scene({
+      hosts,
+      tls: site().tls,
+      cli: (...words) => shell(operator, `holdfast ${words.join(" ")}`),
+    });
+    await scene.addClients([VIRTUAL_IP]);
+    await must(
+      operator,
+      `sed -i 's/^virtualIp: .*/virtualIp: [${VIRTUAL_IPS.join(", ")}]/' holdfast-cluster/cluster.yaml`,
+    );
+    await must(operator, "holdfast init --refresh");
+    for (const { name, address } of hosts) {
+      await must(
+        operator,
+        `scp -r holdfast-cluster/${name} root@${address}:; ssh root@${address} holdfast install ${name}`,
+      );
+      await site().untilHealthy();
+    }
+    holders = await scene.untilSpread(EVEN);
+    await scene.addClients(VIRTUAL_IPS.slice(1));
+  });
+
+  it("a move and a balance", async () => {
+    const address = VIRTUAL_IPS.find((each) => holders.get(each) === "n1");
+    await measure(
+      "move",
+      () => scene.holdfast(`addresses move ${address} --to n2`),
+      { n1: 1, n2: 3, n3: 2 },
+      MOVE,
+    );
+    await measure("balance", () => scene.holdfast("addresses balance"), EVEN, MOVE);
+  });
+
+  it("a killed node", async () => {
+    const victim = site().hosts[1] as Host;
+    await measure("kill", () => victim.signal(/holdfast\.js node /, "SIGKILL"), { n1: 3, n3: 3 }, all(3_000));
+    await must(victim, "systemctl start holdfast");
+    await site().untilHealthy();
+    await measure("balance", () => scene.holdfast("addresses balance"), EVEN, MOVE);
+  });
+
+  it("a dead host", async () => {
+    const victim = site().hosts[0] as Host;
+    const die = () => {
+      victim.freeze();
+      return victim.cable("down");
+    };
+    await measure("dead host", die, { n2: 3, n3: 3 }, all(8_000), all(2_000));
+  });
+
+  it("no handle, lock or byte is lost", () => scene.assertNothingLost());
+  it("the pauses are within their bounds", () => assert.deepEqual(late, []));
+});
