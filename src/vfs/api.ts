@@ -100,6 +100,8 @@ export interface SparseFile {
    * cannot. Durable with the next fsync.
    */
   reserve?(length: number): Promise<void>;
+  /** The same for a range, to whose end the file grows. NOT_SUPPORTED where the storage cannot. */
+  allocate?(range: ByteRange): Promise<void>;
   /** The first `limit` parts of a range inside the file that may hold data. */
   dataRanges(within: ByteRange, limit: number): Promise<ByteRange[]>;
 }

@@ -42,6 +42,7 @@ export function interceptFile(
     sparse: sparse && {
       punchHole: (range) => around("change", () => sparse.punchHole(range)),
       reserve: (length) => around("change", async () => sparse.reserve?.(length)),
+      ...(sparse.allocate && { allocate: (range) => around("change", async () => sparse.allocate?.(range)) }),
       dataRanges: (within, limit) => around("read", () => sparse.dataRanges(within, limit)),
     },
     read: (offset, length) => around("read", () => file.read(offset, length)),

@@ -18,7 +18,7 @@ import { errnoOf } from "../wire/errno.js";
 import { fileError, isStale } from "./posix-errors.js";
 import { isReadOnlyMode, setLabels, withPosix } from "./posix-labels.js";
 import { allocatedBytes, toVfsStat } from "./posix-stat.js";
-import { dataRanges, punchHole, reserve } from "./sparse.js";
+import { allocate, dataRanges, punchHole, reserve } from "./sparse.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 
 /**
@@ -96,6 +96,12 @@ export class PosixFile implements VfsFile {
         this.guard.check();
         return this.run("reserve space for", async () =>
           reserve(this.fd, length, allocatedBytes(await this.stats())),
+        );
+      },
+      allocate: (range) => {
+        this.guard.check();
+        return this.run("reserve space for", async () =>
+          allocate(this.fd, range, allocatedBytes(await this.stats())),
         );
       },
       dataRanges: (within, limit) => this.run("find the holes of", () => dataRanges(this.fd, within, limit)),

@@ -32,12 +32,22 @@ export async function punchHole(fd: number, { offset, length }: ByteRange): Prom
 
 /** `allocated`: what the file takes already. */
 export async function reserve(fd: number, length: number, allocated: number): Promise<void> {
-  // A fallocate that fails may keep what it got, which is all the free space.
-  const { blocks, bavail, bsize } = await statfs(`/proc/self/fd/${fd}`);
-  // Storage that reports no size is not full.
-  if (blocks > 0 && length - allocated > bavail * bsize) checked(-ENOSPC, "fallocate");
+  await checkFits(fd, length - allocated);
   const result = (await (await systemCalls())?.fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, length)) ?? -EOPNOTSUPP;
   if (result !== -EOPNOTSUPP) checked(result, "fallocate");
+}
+
+/** The same for a range, to whose end the file grows. */
+export async function allocate(fd: number, { offset, length }: ByteRange, allocated: number): Promise<void> {
+  await checkFits(fd, length - allocated);
+  checked((await (await systemCalls())?.fallocate(fd, 0, offset, length)) ?? -EOPNOTSUPP, "fallocate");
+}
+
+/** A fallocate that fails may keep what it got, which is all the free space. */
+async function checkFits(fd: number, bytes: number): Promise<void> {
+  const { blocks, bavail, bsize } = await statfs(`/proc/self/fd/${fd}`);
+  // Storage that reports no size is not full.
+  if (blocks > 0 && bytes > bavail * bsize) checked(-ENOSPC, "fallocate");
 }
 
 /** Moves the descriptor's offset, which no read or write here uses. */

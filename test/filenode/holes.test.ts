@@ -28,6 +28,12 @@ describe("holes in real files", () => {
       assert.deepEqual(await sparse.dataRanges(all, 5), data);
       assert.deepEqual(await sparse.dataRanges(all, 1), data.slice(0, 1));
       await assert.rejects(sparse.punchHole({ offset: 0, length: 0 }), { code: ErrorCode.INVALID_PARAMETER });
+      await sparse.allocate?.({ offset: 12 * MIB, length: MIB });
+      await sparse.allocate?.({ offset: 0, length: MIB });
+      await assert.rejects(async () => sparse.allocate?.({ offset: 0, length: 2 ** 52 }), {
+        code: ErrorCode.DISK_FULL,
+      });
+      assert.deepEqual([(await file.stat()).size, ...(await file.read(0, 1))], [13 * MIB, 1]);
     } finally {
       await file.close();
       await vfs.close();

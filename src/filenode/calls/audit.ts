@@ -31,7 +31,7 @@ export function auditCall(audit: Audit, client: Client, ended: Ended): void {
   const { share, path = "", handle } = target;
   const action = actionOf(request, response) ?? (result === "refused" ? target.kind : null);
   if (action === null) return;
-  if ((request.write || request.zero) && result === "ok" && handle !== undefined) {
+  if ((request.write || request.zero || request.allocate) && result === "ok" && handle !== undefined) {
     if (written.has(handle)) return;
     written.add(handle);
   }
@@ -75,7 +75,7 @@ function actionOf(request: v1.IFileRequest, response: v1.IFileResponse): string 
   const { open, setInfo } = request;
   if (open) return openAction(open, response.open);
   if (setInfo) return infoAction(setInfo);
-  if (request.write || request.zero || request.put) return "write";
+  if (request.write || request.zero || request.allocate || request.put) return "write";
   // Staged files are noted with their directory, once that exists.
   if (request.stage?.files?.length) return response.error ? "write" : null;
   // A client that did not get the content opens the file next.

@@ -27,7 +27,7 @@ import { recordedIfRejected, resolveCall } from "./outcome.js";
 import { authorize } from "./rights.js";
 import { lookupCall } from "./security.js";
 import { setHandleCall } from "./set-handle.js";
-import { rangesCall, zeroCall } from "./sparse.js";
+import { allocateCall, rangesCall, zeroCall } from "./sparse.js";
 
 /** Dispatches a request to its handler. The most frequent kinds come first. */
 export async function dispatch(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Reply> {
@@ -91,6 +91,7 @@ function run(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Repl
   if (link) return recordedIfRejected(core, call, () => linkCall(core, call, link));
   if (request.flush) return flushCall(core, call, request.flush);
   if (request.zero) return zeroCall(core, call, request.zero);
+  if (request.allocate) return allocateCall(core, call, request.allocate);
   if (request.ranges) return rangesCall(core, call, request.ranges);
   if (request.setHandle) return setHandleCall(core, call, request.setHandle);
   if (request.stage) return stageCall(core, call, request.stage);

@@ -9,7 +9,7 @@ import { limits } from "../../wire/limits.js";
 import type { NodeCore } from "../core.js";
 import { descriptor, pipeOf } from "../files/handles.js";
 import type { OpenHandle } from "../sessions/sessions.js";
-import { type Call, handleOf, needFeature, onHandle, position, type Reply } from "./call.js";
+import { type Call, handleOf, needFeature, needPosix, onHandle, position, type Reply } from "./call.js";
 import { effectCall } from "./effect.js";
 import { asWrite } from "./io.js";
 import { locate } from "../files/locate.js";
@@ -45,7 +45,20 @@ export function zeroCall(core: NodeCore, call: Call, request: v1.IZeroRequest): 
     // Locks beyond the end of the file do not count.
     const range = upTo((await (await descriptor(core, handle)).stat()).size, wanted);
     if (range.length > 0)
-      await asWrite(core, call, handle, range, () => pipeOf(core, handle).punchHole(range));
+      await asWrite(core, call, handle, range, () => pipeOf(core, handle).change("punchHole", range));
+    return { done: {} };
+  });
+}
+
+/** Reserves space for a range. To locks, leases, fsync and failover it is a write of that range, which may extend the file. */
+export function allocateCall(core: NodeCore, call: Call, request: v1.IAllocateRequest): Promise<Reply> {
+  needPosix(call.session, "allocate");
+  const handle = handleOf(call.session, request.handle);
+  needFile(handle);
+  const range = rangeOf(request);
+  position(range.offset + range.length, "end of the range");
+  return onHandle(core, call, handle, "allocate", async () => {
+    await asWrite(core, call, handle, range, () => pipeOf(core, handle).change("allocate", range));
     return { done: {} };
   });
 }
@@ -61,7 +74,7 @@ export function rangesCall(core: NodeCore, call: Call, request: v1.IRangesReques
     const range = upTo((await file.stat()).size, wanted);
     if (range.length === 0) return { ranges: {} };
     const found =
-      (await isSparse(core, handle)) && file.sparse
+      (call.session.record.posix || (await isSparse(core, handle))) && file.sparse
         ? await file.sparse.dataRanges(range, limit + 1)
         : [range];
     return { ranges: { ranges: found.slice(0, limit), more: found.length > limit } };

@@ -12,6 +12,7 @@ import { checkedLength, endsAt, readCall } from "./io.js";
 import { closeCall } from "./close.js";
 import { openCall } from "./open.js";
 import { stageCall } from "./put.js";
+import { rangesCall } from "./sparse.js";
 import { mayReadUnlogged, needsState } from "./unlogged.js";
 
 /** Open at a time by one connection; further ones are ordinary handles. */
@@ -101,7 +102,8 @@ export function callUnlogged(core: NodeCore, call: Call, request: v1.IFileReques
   const { unloggedReads } = call.channel;
   if (unloggedReads.size === 0) return null;
   const key = idKey(
-    request.stage?.copy?.persistent ?? (request.read ?? request.close ?? request.stat)?.handle?.persistent,
+    request.stage?.copy?.persistent ??
+      (request.read ?? request.ranges ?? request.close ?? request.stat)?.handle?.persistent,
   );
   const read = unloggedReads.get(key);
   if (read === undefined) return null;
@@ -123,6 +125,10 @@ async function use(
     if (request.stage) {
       read.recorded ??= record(core, call, read);
       return await stageCall(core, call, { ...request.stage, copy: await read.recorded });
+    }
+    if (request.ranges) {
+      read.recorded ??= record(core, call, read);
+      return await rangesCall(core, call, { ...request.ranges, handle: await read.recorded });
     }
     if (!request.read) return { stat: { info: fileInfo(read.path, await read.file.stat()) } };
     const offset = position(request.read.offset, "offset");

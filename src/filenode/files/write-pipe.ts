@@ -5,11 +5,14 @@ import { crashPoint } from "../crash-points.js";
 import type { KernelGate } from "../../vfs/kernel-gate.js";
 import { filenodeLimits } from "../options.js";
 
+const SPACE_CALLS = { punchHole: "punch holes in", allocate: "reserve space for" } as const;
+type SpaceCall = keyof typeof SPACE_CALLS;
+
 interface QueuedWrite {
   readonly offset: number;
   readonly data: Uint8Array;
-  /** Set: it has no data, and punches this hole. */
-  readonly hole?: ByteRange;
+  /** Set: it has no data, and makes this call instead. */
+  readonly space?: { readonly call: SpaceCall; readonly range: ByteRange };
   readonly done: () => void;
   readonly failed: (error: unknown) => void;
 }
@@ -41,9 +44,9 @@ export class WritePipe {
     return this.enqueue({ offset, data });
   }
 
-  /** The same for a hole, in order with the writes. */
-  punchHole(hole: ByteRange): Promise<void> {
-    return this.enqueue({ offset: hole.offset, data: new Uint8Array(0), hole });
+  /** The same for a hole or reserved space, in order with the writes. */
+  change(call: SpaceCall, range: ByteRange): Promise<void> {
+    return this.enqueue({ offset: range.offset, data: new Uint8Array(0), space: { call, range } });
   }
 
   private enqueue(write: Omit<QueuedWrite, "done" | "failed">): Promise<void> {
@@ -88,9 +91,13 @@ export class WritePipe {
     const data = row.length === 1 ? first.data : Buffer.concat(row.map((write) => write.data));
     this.env.admit();
     try {
-      if (first.hole === undefined) await file.write(first.offset, data);
-      else if (file.sparse) await file.sparse.punchHole(first.hole);
-      else throw new HoldfastError(ErrorCode.NOT_SUPPORTED, "the storage cannot punch holes in this file");
+      if (first.space === undefined) await file.write(first.offset, data);
+      else if (file.sparse?.[first.space.call]) await file.sparse[first.space.call]?.(first.space.range);
+      else
+        throw new HoldfastError(
+          ErrorCode.NOT_SUPPORTED,
+          `the storage cannot ${SPACE_CALLS[first.space.call]} this file`,
+        );
       written.push(...row);
     } catch (error) {
       // A failed device concerns all that follow; a full disk only the writes that do not fit.
@@ -108,8 +115,8 @@ function rowsOf(batch: readonly QueuedWrite[]): Row[] {
   const rows: Row[] = [];
   let end = -1;
   for (const write of batch) {
-    const row = write.offset === end && !write.hole ? rows.at(-1) : undefined;
-    end = write.hole ? -1 : write.offset + write.data.length;
+    const row = write.offset === end && !write.space ? rows.at(-1) : undefined;
+    end = write.space ? -1 : write.offset + write.data.length;
     if (row !== undefined && end - row[0].offset <= filenodeLimits.joinedWriteBytesMax) row.push(write);
     else rows.push([write]);
   }

@@ -270,6 +270,9 @@ export class MemoryVfs implements Vfs {
           const inside = Math.min(length, inode.data.length - offset);
           if (inside > 0) await change("write", offset, new Uint8Array(inside));
         },
+        allocate: async ({ offset, length }) => {
+          if (offset + length > inode.data.length) await change("truncate", offset + length, null);
+        },
         dataRanges: (within, limit) =>
           this.run("read", path, () => dataRanges(inode.data, within).slice(0, limit)),
       },

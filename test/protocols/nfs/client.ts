@@ -128,6 +128,7 @@ export class NfsTalker {
   /** Of the mounted share. */
   root: Buffer = Buffer.alloc(0);
   connects = 0;
+  minorVersion = 1;
   private user = USER;
   /** Runs when the next response has come, which is then lost. */
   private onLost: (() => unknown) | null = null;
@@ -175,7 +176,9 @@ export class NfsTalker {
     for (let i = 0; i < RECONNECTS_MAX; i++) {
       if (this.wire === null) this.connects += 1;
       const wire = (this.wire ??= this.dial());
-      const reply = await (await wire).call(recordOf(operations, { user: this.user, ...head }));
+      const reply = await (await wire).call(
+        recordOf(operations, { user: this.user, minorVersion: this.minorVersion, ...head }),
+      );
       const { onLost } = this;
       if (reply !== null && onLost === null) return responseOf(reply, operations);
       if (this.wire === wire) await this.disconnect();

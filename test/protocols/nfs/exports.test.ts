@@ -81,6 +81,7 @@ describe("NFS exports", () => {
 
   it("each operation has its row, and a refusal by it a line in the audit log", async () => {
     const { a, world } = at;
+    a.minorVersion = 2;
     assert.deepEqual(Object.keys(NFS_OPERATIONS).sort(), Object.keys(Op).sort());
     for (const [name, who] of Object.entries(NFS_OPERATIONS).filter(([, who]) => who !== "client"))
       for (const right of ["none", "read", "write"] as const) {

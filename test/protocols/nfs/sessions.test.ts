@@ -161,7 +161,7 @@ describe("NFS clients and sessions", () => {
     assert.equal(await a.status(ops.getfh), "NOFILEHANDLE");
     assert.equal(await a.status(ops.op(19)), "NOTSUPP");
     assert.equal(await a.status(ops.op(59)), "OP_ILLEGAL");
-    assert.equal((await a.send([a.nextSequence(), ops.op(59)], { minorVersion: 2 })).status, "NOTSUPP");
+    assert.equal((await a.send([a.nextSequence(), ops.op(60)], { minorVersion: 2 })).status, "NOTSUPP");
     assert.equal((await a.send([ops.putrootfh], { minorVersion: 0 })).status, "MINOR_VERS_MISMATCH");
     const many = (count: number) => Array.from({ length: count }, () => ops.putrootfh);
     assert.equal(await a.status(...many(limits.nfsOperationsMax - 1)), "OK");

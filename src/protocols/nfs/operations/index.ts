@@ -9,6 +9,7 @@ import { create, link, remove, rename } from "./names.js";
 import { close, open, openDowngrade } from "./opens.js";
 import { readdir } from "./readdir.js";
 import * as sessions from "./sessions.js";
+import { allocate, deallocate, seek } from "./sparse.js";
 import { freeStateid, testStateid } from "./stateids.js";
 
 export const OPERATIONS: Readonly<Record<OpName, Operation>> = {
@@ -51,6 +52,9 @@ export const OPERATIONS: Readonly<Record<OpName, Operation>> = {
   TEST_STATEID: testStateid,
   DESTROY_CLIENTID: sessions.destroyClientid,
   RECLAIM_COMPLETE: sessions.reclaimComplete,
+  ALLOCATE: allocate,
+  DEALLOCATE: deallocate,
+  SEEK: seek,
 };
 
 /** A client of another protocol has the file open. */
@@ -66,6 +70,9 @@ export const STATUSES: Readonly<Partial<Record<OpName, Statuses>>> = {
   OPEN_DOWNGRADE: OF_OPEN_STATE,
   READ: OF_IO,
   WRITE: OF_IO,
+  ALLOCATE: OF_IO,
+  DEALLOCATE: OF_IO,
+  SEEK: OF_IO,
   SETATTR: { NOT_SUPPORTED: "PERM" },
   LINK: OF_NAMES,
   REMOVE: OF_NAMES,

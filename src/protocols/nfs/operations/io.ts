@@ -18,7 +18,13 @@ const FILE_WRITE_THROUGH = 2;
 type Io = (handle: v1.IHandleId) => Promise<v1.IFileResponse>;
 
 /** Through the open that the stateid names, or else through one for this I/O alone. */
-async function through(compound: Compound, file: ShareFile, stateid: Stateid | null, use: number, io: Io) {
+export async function through(
+  compound: Compound,
+  file: ShareFile,
+  stateid: Stateid | null,
+  use: number,
+  io: Io,
+) {
   if (stateid === null) return withoutOpen(compound, file, use, io);
   const handle = await compound.handleOf(file, stateid.open);
   try {

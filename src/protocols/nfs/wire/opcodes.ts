@@ -46,6 +46,9 @@ export const Op = {
   TEST_STATEID: 55,
   DESTROY_CLIENTID: 57,
   RECLAIM_COMPLETE: 58,
+  ALLOCATE: 59,
+  DEALLOCATE: 62,
+  SEEK: 69,
 } as const;
 
 export type OpName = keyof typeof Op;

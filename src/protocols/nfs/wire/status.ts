@@ -8,6 +8,7 @@ export const Status = {
   PERM: 1,
   NOENT: 2,
   IO: 5,
+  NXIO: 6,
   ACCESS: 13,
   EXIST: 17,
   XDEV: 18,
@@ -62,6 +63,7 @@ export const Status = {
   CLIENTID_BUSY: 10074,
   NOT_ONLY_OP: 10081,
   WRONG_TYPE: 10083,
+  UNION_NOTSUPP: 10090,
 } as const;
 
 export type StatusName = keyof typeof Status;
