@@ -4,7 +4,7 @@ import { limits } from "../../wire/limits.js";
 import type { ByteRange, VfsFile } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
 import { digestOf } from "../effects/append.js";
-import { descriptor, pipeOf } from "../files/handles.js";
+import { descriptor, mayWrite, pipeOf } from "../files/handles.js";
 import type { BarrierHold } from "../files/write-barrier.js";
 import type { OpenFile } from "../files/open-file.js";
 import type { OpenHandle } from "../sessions/sessions.js";
@@ -31,9 +31,21 @@ export function readCall(core: NodeCore, call: Call, request: v1.IReadRequest): 
     );
     const endOfFile =
       data.length < length ||
-      (!!call.session.record.posix && (await endsAt(await descriptor(core, handle), offset + length)));
+      (!!call.session.record.posix &&
+        !goesOnAfter(core, handle, offset + length) &&
+        (await endsAt(await descriptor(core, handle), offset + length)));
     return { read: { data, endOfFile } };
   });
+}
+
+/** Saves most reads of a large file a stat. If it is wrong, the client learns of the end from its next read. */
+function goesOnAfter(core: NodeCore, { told, record }: OpenHandle, offset: number): boolean {
+  return (
+    told !== null &&
+    told.stat.size > offset &&
+    !mayWrite(record) &&
+    core.options.isUntouched(record, told.revision)
+  );
 }
 
 /** A POSIX session also learns of an end that a read has just reached, as NFS has to tell it (RFC 8881, 18.22.3). */

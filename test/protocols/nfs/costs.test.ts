@@ -46,6 +46,18 @@ describe("what an NFS client may cost", () => {
     assert.ok(turns >= (4 * 256) / limits.nfsStepsPerTurnMax, `${turns} turns`);
   });
 
+  it("a READ inside a file takes no stat, unless the file was changed", async () => {
+    const { a, world } = at;
+    await a.put("f", "12345678");
+    const { fh, stateid } = await a.open("f", { access: ops.READ });
+    let stats = 0;
+    world.storageFaults = (operation) => void (stats += Number(operation === "stat"));
+    const endsAfter = async (offset: number) => (await a.on(fh, ops.read(stateid, offset, 4))).isEnd;
+    assert.deepEqual([await endsAfter(0), stats, await endsAfter(4)], [false, 0, true]);
+    await (await world.mount("b")).on(fh, ops.setattr({ size: 4 }));
+    assert.equal(await endsAfter(0), true);
+  });
+
   describe("in unread responses", () => {
     let all: UnreadResponses;
     beforeEach(() => (all = new UnreadResponses()));
