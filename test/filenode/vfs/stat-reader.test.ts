@@ -120,6 +120,23 @@ describe("a stat with extended attributes", () => {
       assert.equal(await ownerOf("anna"), BEN);
     });
 
+  it("a long listing, which a thread reads, has the same stats", async () => {
+    await there.setAttributes("ben", { labels: { mode: 0o444 } });
+    await there.symlink("link", "anna");
+    const names = Array.from({ length: 8 }, () => ["anna", "ben", "link", "absent"]).flat();
+    const single = await Promise.all(names.map((name) => here.stat(name, { posix: true })));
+    assert.deepEqual(await here.statAll("", names, { posix: true }), single);
+  });
+
+  it("has a new file's labels as the file itself has told them", async () => {
+    for (const mode of [0o644, 0o600, 0o444, 0o4755, 0]) {
+      const file = await there.create(`new-${mode}`);
+      const told = await file.label?.({ labels: { mode, uid: ANNA } }).finally(() => file.close());
+      assert.deepEqual([told?.posix?.mode, told?.posix?.uid], [mode & 0o777, ANNA]);
+      assert.deepEqual(await here.stat(`new-${mode}`, { posix: true }), told);
+    }
+  });
+
   it("has the ACL of its own file too", async () => {
     onceBeforeRead(replaceFile);
     const stat = await here.stat("anna", { withDescriptor: true });
