@@ -93,6 +93,8 @@ const RETRY_SOON = ["--mon-client-hunt-interval=0.5", "--ms-max-backoff=0.2"];
 /** The commands of `ceph` that the fence uses. */
 export class CephCli {
   private readonly ceph: Tool;
+  /** The same, but it resolves with the status message, which `ceph` prints to stderr. */
+  private readonly cephStatus: Tool;
   /** The fence may have a configuration file of its own, while the mounts read the default one. */
   private readonly cephConfs: Tool[];
 
@@ -101,12 +103,11 @@ export class CephCli {
     const common = [...quiet, ...(conf === undefined ? [] : [`--conf=${conf}`])];
     const key = [`--id=${user}`, ...(keyring === undefined ? [] : [`--keyring=${keyring}`])];
     const advice = `the node's user needs the program ceph and the key of client.${user}, with the caps of docs/operating/fencing.md`;
-    this.ceph = tool(
-      run,
-      ["ceph", ...key, "--format=json", ...common, ...(markDown ? RETRY_SOON : [])],
-      timeoutMs,
-      advice,
-    );
+    const command = ["ceph", ...key, "--format=json", ...common, ...(markDown ? RETRY_SOON : [])];
+    const forStatus: Run = (...job) =>
+      run(...job).then((ended) => (ended.failure ? ended : { ...ended, stdout: ended.stderr }));
+    this.ceph = tool(run, command, timeoutMs, advice);
+    this.cephStatus = tool(forStatus, command, timeoutMs, advice);
     this.cephConfs = (conf === undefined ? [quiet] : [quiet, common]).map((flags) =>
       tool(run, ["ceph-conf", ...flags], timeoutMs, advice),
     );
@@ -160,13 +161,15 @@ export class CephCli {
     await this.ceph("osd", "down", ...osds.map(({ name }) => name), "--definitely-dead");
   }
 
-  async fail({ gid }: Mds): Promise<void> {
+  /** False if Ceph had removed this MDS before. */
+  async fail({ gid }: Mds): Promise<boolean> {
     const command = ["mds", "fail", String(gid)];
-    await this.ceph(...command).catch((error: Error) => {
+    const status = await this.cephStatus(...command).catch((error: Error) => {
       // Newer versions want a confirmation while the MDS has a health warning. Older ones reject the flag.
       if (!error.message.includes("MDS_TRIM")) throw error;
-      return this.ceph(...command, "--yes-i-really-mean-it");
+      return this.cephStatus(...command, "--yes-i-really-mean-it");
     });
+    return status.includes(`failed mds gid ${gid}`);
   }
 
   /** Tries the commands on a daemon that does not exist. A monitor checks the caps before the arguments. */

@@ -128,19 +128,35 @@ class CephFence implements StorageFence {
     const mounts = clients.flatMap(({ id, location }) => (location === null ? [] : [{ id, location }]));
     const entries = mounts.map(({ location }) => this.blocklist(location.address));
     const blocklisted = Promise.all(entries).then((added) => added.every(Boolean));
-    const latest = mounts.at(-1)?.location.address;
-    const markedDown = Promise.resolve(latest && this.markDown?.run(latest, blocklisted));
-    const confirm = async (id: string, location: Location) => {
-      const [isListed, ranks] = await Promise.all([
-        blocklisted,
-        markedDown.then(() => this.ranksOf(location)),
-      ]);
-      if (isListed)
-        await Promise.all([this.confirmEntry(location.address), this.untilNoSession(id, location, ranks)]);
-      else await this.evictByMds(id, location, ranks);
-    };
-    await Promise.all(mounts.map(({ id, location }) => confirm(id, location)));
+    const latest = mounts.at(-1);
+    if (latest !== undefined) {
+      const ranks = this.ranksToAsk(latest.location, blocklisted);
+      await Promise.all(mounts.map(({ id, location }) => this.complete(id, location, blocklisted, ranks)));
+    }
     return [...new Set(clients.map(({ id }) => `client.${id}`))].join(", ");
+  }
+
+  private async ranksToAsk({ address }: Location, blocklisted: Promise<boolean>): Promise<Rank[]> {
+    return (await this.markDown?.run(address, blocklisted)) ?? this.ceph.ranks();
+  }
+
+  /** Each confirmation begins as soon as it can, since every call of `ceph` adds to the clients' pause. */
+  private async complete(
+    id: string,
+    location: Location,
+    blocklisted: Promise<boolean>,
+    all: Promise<Rank[]>,
+  ): Promise<void> {
+    const endSessions = async () => {
+      const ranks = (await all).filter(({ fileSystem }) => fileSystem === location.fileSystem);
+      return (await blocklisted)
+        ? this.untilNoSession(id, location, ranks)
+        : this.evictByMds(id, location, ranks);
+    };
+    const entry = blocklisted.then((isListed) =>
+      isListed ? this.confirmEntry(location.address) : undefined,
+    );
+    await Promise.all([entry, endSessions()]);
   }
 
   private blocklist(address: string): Promise<boolean> {

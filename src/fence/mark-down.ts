@@ -52,50 +52,66 @@ export class MarkDown {
     });
   }
 
-  /** At the leader: marks down the daemons on the host of the mount with this address. */
-  async run(mount: string, blocklisted: Promise<unknown>): Promise<void> {
-    if (mount === this.lastMount) return;
-    this.lastMount = mount;
+  /**
+   * At the leader: marks down the daemons on the host of the mount with this address. Resolves with the ranks that may still have
+   * a session of a blocklisted mount, or undefined if they are not known.
+   */
+  async run(mount: string, blocklisted: Promise<boolean>): Promise<Rank[] | undefined> {
     const { host } = endpointOf(mount);
-    const { clock, log } = this.env.runtime;
-    const atMs = clock.monotonicMs();
-    this.recent = this.recent.filter((each) => atMs - each.atMs < RATE.withinMs);
-    if (this.recent.filter((each) => each.host === host).length >= RATE.times)
-      return log.warn({ host }, "this host fails too often, so its daemons are left to Ceph's timeouts");
-    const daemons: string[] = [];
-    const step = (work: Promise<string[]>) => this.attempt(async () => void daemons.push(...(await work)));
-    await Promise.all(
-      [this.callElection(host), this.markOsds(host), this.failMds(host, blocklisted)].map(step),
-    );
-    if (daemons.length === 0) return;
-    this.recent.push({ host, atMs });
-    log.warn({ host, daemons }, "Ceph was told of a dead host");
+    if (mount === this.lastMount || this.isRateLimited(host)) return undefined;
+    this.lastMount = mount;
+    const marked: Daemon[] = [];
+    const [ranks] = await Promise.all([
+      this.attempt(() => this.failMds(host, marked, blocklisted)),
+      this.attempt(() => this.callElection(host, marked)),
+      this.attempt(() => this.markOsds(host, marked)),
+    ]);
+    if (marked.length > 0) {
+      const { clock, log } = this.env.runtime;
+      this.recent.push({ host, atMs: clock.monotonicMs() });
+      log.warn({ host, daemons: marked.map(({ name }) => name) }, "Ceph was told of a dead host");
+    }
+    return ranks;
   }
 
-  private async callElection(host: string): Promise<string[]> {
+  private isRateLimited(host: string): boolean {
+    const { clock, log } = this.env.runtime;
+    this.recent = this.recent.filter(({ atMs }) => clock.monotonicMs() - atMs < RATE.withinMs);
+    if (this.recent.filter((each) => each.host === host).length < RATE.times) return false;
+    log.warn({ host }, "this host fails too often, so its daemons are left to Ceph's timeouts");
+    return true;
+  }
+
+  private async callElection(host: string, marked: Daemon[]): Promise<void> {
     const dead = await this.silent(this.monitors, host);
     const survivor = this.monitors.find((monitor) => monitor.host !== host);
-    if (dead.length === 0 || survivor === undefined) return [];
+    if (dead.length === 0 || survivor === undefined) return;
     await this.ceph.callElection(survivor);
-    return dead.map(({ name }) => name);
+    marked.push(...dead);
   }
 
-  private async markOsds(host: string): Promise<string[]> {
+  private async markOsds(host: string, marked: Daemon[]): Promise<void> {
     const dead = await this.silent(await this.ceph.osdsUp(), host);
     if (dead.length > 0) await this.ceph.markDown(dead);
-    return dead.map(({ name }) => name);
+    marked.push(...dead);
   }
 
-  /** Standbys fail too, or Ceph could give them a rank. */
-  private async failMds(host: string, blocklisted: Promise<unknown>): Promise<string[]> {
+  /**
+   * Standbys fail too, or Ceph could give them a rank. A successor waits for the OSD map of its predecessor's failure. If that
+   * comes after the entry in the blocklist, it never accepts the evicted mount, and the fence need not ask it.
+   */
+  private async failMds(
+    host: string,
+    marked: Daemon[],
+    blocklisted: Promise<boolean>,
+  ): Promise<Rank[] | undefined> {
     const { daemons, ranks } = await this.ceph.mdsMap();
-    const dead = await this.silent(daemons, host);
-    // A successor starts from the OSD map of the failure. In this order it never accepts the evicted mount.
-    await blocklisted;
-    await Promise.all(dead.map((mds) => this.ceph.fail(mds)));
-    for (const rank of ranks)
-      if (dead.some(({ gid }) => gid === rank.mds.gid)) void this.attempt(() => this.evictAbsent(rank));
-    return dead.map(({ name }) => name);
+    const [dead, isListed] = await Promise.all([this.silent(daemons, host), blocklisted]);
+    const failedNow = await Promise.all(dead.map((mds) => this.ceph.fail(mds)));
+    marked.push(...dead);
+    const lost = ranks.filter(({ mds }) => dead.includes(mds));
+    for (const rank of lost) void this.attempt(() => this.evictAbsent(rank));
+    return isListed && failedNow.every(Boolean) ? ranks.filter((rank) => !lost.includes(rank)) : undefined;
   }
 
   /** The successor of an MDS waits for every client to reconnect, also for the dead host's other mounts. */
@@ -125,9 +141,10 @@ export class MarkDown {
       : [];
   }
 
-  private attempt(step: () => Promise<void>): Promise<void> {
-    return step().catch((error: unknown) =>
-      this.env.runtime.log.warn({ error: String(error) }, "Ceph could not be told of a dead host"),
-    );
+  private attempt<T>(step: () => Promise<T>): Promise<T | undefined> {
+    return step().catch((error: unknown) => {
+      this.env.runtime.log.warn({ error: String(error) }, "Ceph could not be told of a dead host");
+      return undefined;
+    });
   }
 }

@@ -14,7 +14,13 @@ const TOLD = ["mds fail 1", "osd down osd.1 --definitely-dead", "tell mon.2 quor
 
 /** Each of three hosts has a monitor, an OSD and an MDS with its number. The first is dead, and had the active MDS. */
 async function setup({ markDown = true, rejects = /^$/, why = "Error EACCES: access denied" } = {}) {
-  const ceph = { isDead: true, active: 1, state: "up:active", sessions: [] as string[] };
+  const ceph = {
+    isDead: true,
+    status: "failed mds gid 1",
+    active: 1,
+    state: "up:active",
+    sessions: [] as string[],
+  };
   const [calls, blocklist, closed]: [string[], string[], string[]] = [[], [], []];
   const at = (i: number) => `10.0.0.${i}:6800/7`;
   const mds = (gid: number) => ({ gid, name: `${gid}`, state: ceph.state, addr: at(gid) });
@@ -41,7 +47,7 @@ async function setup({ markDown = true, rejects = /^$/, why = "Error EACCES: acc
     const words = args.filter((word) => !/^--.*=/.test(word)).join(" ");
     calls.push(words);
     if (rejects.test(words)) return { failure: "ended with exit code 1", stdout: "", stderr: why };
-    return { failure: "", stdout: JSON.stringify(await respond(words)), stderr: "" };
+    return { failure: "", stdout: JSON.stringify(await respond(words)), stderr: ceph.status };
   };
   const world = new World();
   const fence = cephFence({ user: "u", markDown }, run, 10_000);
@@ -68,6 +74,18 @@ describe("the fence for a Ceph on the nodes' hosts", function () {
     const { evict, closed } = await setup();
     assert.deepEqual([await evict(), closed], [TOLD, ["10.0.0.1"]]);
     assert.deepEqual(await evict(), []);
+  });
+
+  it("asks the successor of an MDS only if it may have started before the entry in the blocklist", async () => {
+    for (const [status, isAsked] of [
+      ["failed mds gid 1", false],
+      ["MDS named '1' does not exist", true],
+    ] as const) {
+      const { ceph, calls, evict } = await setup();
+      ceph.status = status;
+      await evict();
+      assert.equal(calls.includes("tell mds.a:0 client ls id=41"), isAsked);
+    }
   });
 
   it("leaves the daemons of a host that responds alone", async () => {
