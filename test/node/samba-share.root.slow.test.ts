@@ -35,7 +35,7 @@ describe("a share that carries Samba's ACLs", () => {
       const findings = await checkShare(config, shareSchema.parse({ name: "demo", path, acceptSambaAcls }));
       const lines = findings.map(({ result, text }) => `${result}: ${text}`).join("\n");
       assert.equal(/^fail: "anna" has a Windows ACL/m.test(lines), !acceptSambaAcls, lines);
-      assert.match(lines, /^warn: symbolic links are not served: 1 of/m);
+      assert.match(lines, /^warn: symbolic links are served only over NFS, or with followSymlinks: 1 of/m);
     }
   });
 

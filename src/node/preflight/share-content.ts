@@ -15,9 +15,10 @@ export interface WalkLimits {
 const LIMITS: WalkLimits = { entries: 100_000, ms: 10_000 };
 
 const KINDS = {
-  link: "symbolic links are not served",
+  link: "symbolic links are served only over NFS, or with followSymlinks",
   mount: "mounts and subvolumes inside the share are not served",
-  special: "devices, pipes and sockets are not served",
+  special: "FIFOs and sockets are served only over NFS",
+  device: "devices are not served",
   encoding: "names that are not UTF-8 are not served (convmv converts them)",
   reserved: `names that begin with ${RESERVED_PREFIX} are not served`,
   unreadable: "files that the node's user cannot read are denied to clients",
@@ -85,7 +86,8 @@ async function entriesOf(directory: Buffer): Promise<AsyncIterable<Dirent<Buffer
 
 async function kindOf(path: Buffer, name: Buffer, stats: BigIntStats, device: bigint): Promise<Kind | null> {
   if (stats.isSymbolicLink()) return "link";
-  if (!stats.isFile() && !stats.isDirectory()) return "special";
+  if (stats.isFIFO() || stats.isSocket()) return "special";
+  if (!stats.isFile() && !stats.isDirectory()) return "device";
   if (stats.dev !== device) return "mount";
   if (!isUtf8(name)) return "encoding";
   if (name.toString().startsWith(RESERVED_PREFIX)) return "reserved";

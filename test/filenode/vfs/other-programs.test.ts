@@ -157,7 +157,7 @@ describe("what other programs keep in a share", () => {
       assert.deepEqual((await lines()).toSorted(), [
         'warn: names that are not UTF-8 are not served (convmv converts them): 1 of its 6 entries, such as "d/M\uFFFDrz"',
         'warn: names that begin with .holdfast are not served: 1 of its 6 entries, such as "d/.holdfastrc"',
-        'warn: symbolic links are not served: 2 of its 6 entries, such as "link"',
+        'warn: symbolic links are served only over NFS, or with followSymlinks: 2 of its 6 entries, such as "link"',
       ]);
     });
 
