@@ -9,6 +9,7 @@ import { inodeMetadata } from "../../src/vfs/metadata.js";
 import { PosixVfs } from "../../src/vfs/posix-vfs.js";
 import { isRoot, SERVICE_ID, serviceTmpdir } from "../service-user.js";
 import { repeats } from "../soak.js";
+import { closing } from "../../src/runtime/closing.js";
 
 const BIN = fileURLToPath(new URL("../../../bin/holdfast.js", import.meta.url));
 const node = { name: "holdfast", uid: SERVICE_ID, gids: [SERVICE_ID] };
@@ -36,7 +37,7 @@ describe("import files --modes", function () {
 
   async function withShare<T>(use: (vfs: PosixVfs) => Promise<T>): Promise<T> {
     const vfs = await PosixVfs.open(root);
-    return use(vfs).finally(() => vfs.close());
+    return closing(vfs, use);
   }
 
   function asNode<T>(use: (vfs: PosixVfs) => Promise<T>): Promise<T> {

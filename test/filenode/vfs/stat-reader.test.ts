@@ -8,6 +8,7 @@ import { type ExtendedAttributes, extendedAttributes } from "../../../src/vfs/ex
 import { PosixVfs } from "../../../src/vfs/posix-vfs.js";
 import { limits } from "../../../src/wire/limits.js";
 import { until } from "../../until.js";
+import { closing } from "../../../src/runtime/closing.js";
 
 const [ANNA, BEN] = [2001, 2002];
 const SETTLED_MS = 2_000;
@@ -131,7 +132,7 @@ describe("a stat with extended attributes", () => {
   it("has a new file's labels as the file itself has told them", async () => {
     for (const mode of [0o644, 0o600, 0o444, 0o4755, 0]) {
       const file = await there.create(`new-${mode}`);
-      const told = await file.label?.({ labels: { mode, uid: ANNA } }).finally(() => file.close());
+      const told = await closing(file, async () => file.label?.({ labels: { mode, uid: ANNA } }));
       assert.deepEqual([told?.posix?.mode, told?.posix?.uid], [mode & 0o777, ANNA]);
       assert.deepEqual(await here.stat(`new-${mode}`, { posix: true }), told);
     }

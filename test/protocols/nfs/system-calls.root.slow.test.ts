@@ -20,7 +20,11 @@ describe("a small file over NFS, on a FUSE mount with modes", () => {
     try {
       await Promise.all([mkdir(disk), mkdir(share)]);
       await run(["bindfs", "-o", "attr_timeout=0,entry_timeout=0,negative_timeout=0", disk, share]);
-      await run(tracing(share, log)).finally(() => run(["umount", "--lazy", share]));
+      try {
+        await run(tracing(share, log));
+      } finally {
+        await run(["umount", "--lazy", share]);
+      }
       return { share, text: await readFile(log, "utf8") };
     } finally {
       await rm(directory, { recursive: true });
