@@ -27,6 +27,7 @@ import { blankDirectory, looksUpEachDirectory } from "./traversal.js";
 import { writeProtected } from "../vfs/previous-versions.js";
 import { limits } from "../wire/limits.js";
 import { isInSnapshot, isRoot, parentOf, streamsDirectory } from "../wire/paths.js";
+import { afterCreates } from "./files/new-entries.js";
 
 /** The right to a share that a call needs. */
 export type Use = "read" | "write";
@@ -108,7 +109,18 @@ type Beside = Pick<Resolved, "vfs"> & Partial<Pick<Resolved, "path" | "parentSta
  * Throws OBJECT_NAME_INVALID, UNKNOWN_SHARE, ACCESS_DENIED, STALE_FILE_ID, or OBJECT_PATH_NOT_FOUND if the parent is missing.
  * `beside`: an earlier result for the same share, whose directory is used where it helps.
  */
-export async function resolve(
+export function resolve(
+  core: NodeCore,
+  caller: Caller,
+  request: Named,
+  wanted: Wanted,
+  beside?: Beside,
+): Promise<Resolved> {
+  const attempt = () => resolveOnce(core, caller, request, wanted, beside);
+  return core.aclMode(request.share ?? "") === "modes" ? afterCreates(core, request, attempt) : attempt();
+}
+
+async function resolveOnce(
   core: NodeCore,
   caller: Caller,
   request: Named,

@@ -223,9 +223,9 @@ export interface Vfs {
   adopt(path: string, from: string): Promise<boolean>;
   /**
    * A new file at `to` (COLLISION if it exists) with the same content: shared blocks where the file system
-   * can.
+   * can. With `fileId`, it fails if another file has the name `from`.
    */
-  copy(from: string, to: string): Promise<void>;
+  copy(from: string, to: string, fileId?: string): Promise<void>;
   space(): Promise<VfsSpace>;
   /** Fails with OBJECT_PATH_NOT_FOUND. Optional: call it through `openDirectory` of directory.ts. */
   openDirectory?(path: string): Promise<OpenDirectory>;

@@ -23,6 +23,7 @@ const NO_LABEL = 0xffff_ffff;
 const PERMISSIONS = 0o777;
 const WRITE_BITS = 0o222;
 const OWNER_WRITES = 0o200;
+const STICKY = 0o1000;
 const SET_GROUP_ID = 0o2000;
 
 /** The permission bits that the storage gets for a mode. */
@@ -49,7 +50,9 @@ export function shownMode(
     label !== undefined &&
     storedMode(label, directory) === (mode & PERMISSIONS) &&
     (directory || isReadOnlyMode(label) === readOnly);
-  return withoutSetId(fits ? label : readOnly ? mode & ~WRITE_BITS : mode, directory);
+  // These are only in the label, and must hold during a chmod, which stores the label first.
+  const kept = directory ? (label ?? 0) & (SET_GROUP_ID | STICKY) : 0;
+  return withoutSetId(fits ? label : (readOnly ? mode & ~WRITE_BITS : mode) | kept, directory);
 }
 
 /** `stat` is of `stats`, with its DOS attributes. */

@@ -49,6 +49,8 @@ import { SnapshotGuard, snapshotName } from "./snapshots.js";
 import { isSpecial, makeSpecialFile, setOwner, withOwner } from "./special-files.js";
 import { StatReader } from "./stat-reader.js";
 import { StatThread } from "./stat-thread.js";
+import { withoutBirth } from "../wire/file-ids.js";
+import { toVfsStat } from "./posix-stat.js";
 
 const OPEN_FLAGS = constants.O_NOFOLLOW | constants.O_NONBLOCK | constants.O_NOCTTY;
 
@@ -278,12 +280,14 @@ export class PosixVfs implements Vfs {
     );
   }
 
-  copy(from: string, to: string): Promise<void> {
+  copy(from: string, to: string, fileId?: string): Promise<void> {
     this.guard.check();
     const what = `copy ${from} to ${to}`;
-    return this.pinned(from, what, (source) =>
-      this.at(to, what, (target) => copyContent(source, target, this.walk.direct)),
-    );
+    return this.pinned(from, what, async (source, stats) => {
+      if (fileId !== undefined && withoutBirth(toVfsStat(stats).fileId) !== withoutBirth(fileId))
+        throw new HoldfastError(ErrorCode.NOT_READY, `${from} was replaced meanwhile`, { retryAfterMs: 1 });
+      await this.at(to, what, (target) => copyContent(source, target, this.walk.direct));
+    });
   }
 
   list(path: string, after: string, limit: number, options?: ListOptions): ReturnType<Vfs["list"]> {

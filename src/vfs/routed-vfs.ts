@@ -50,7 +50,7 @@ export function forwardingVfs(
     setAttributes: (path, values) => at(path, "change", (vfs, stored) => vfs.setAttributes(stored, values)),
     descriptor: (path) => at(path, "lookup", readDescriptor),
     adopt: (path, from) => between(from, path, (vfs, a, b) => vfs.adopt(b, a)),
-    copy: (from, to) => between(from, to, (vfs, a, b) => vfs.copy(a, b)),
+    copy: (from, to, fileId) => between(from, to, (vfs, a, b) => vfs.copy(a, b, fileId)),
     space: () => at("", "lookup", (vfs) => vfs.space()),
   };
 }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdirSync } from "node:fs";
+import { chmodSync, mkdirSync } from "node:fs";
 import { grantedBy } from "../../src/acl/access-check.js";
 import { decodeDescriptor } from "../../src/acl/descriptor.js";
 import { localIdentity } from "../../src/auth/identity.js";
@@ -152,6 +152,17 @@ describe("modes for the sessions of SMB, WebDAV and gRPC", () => {
     const own = (await anna.must(opening(path, access.writeAttributes))).open?.handle ?? null;
     await anna.must({ setInfo: { handle: own, modifiedMs: 5_000 } });
     assert.equal((await root.stat(path)).modifiedMs, 5_000);
+  });
+
+  it("a directory stays sticky and setgid while its mode on the storage is behind, and when it is marked read-only", async () => {
+    const { anna, chmod, labels } = await start();
+    await anna.must({ makeDirectory: at("d") });
+    await chmod("d", 0o3770);
+    const handle = (await anna.must(opening("d", access.writeAttributes))).open?.handle ?? null;
+    await anna.must({ setInfo: { handle, attributes: Attribute.READ_ONLY } });
+    assert.equal(await labels("d"), "3770 2001:2001");
+    chmodSync(disk.at("d"), 0o777);
+    assert.equal(await labels("d"), "3777 2001:2001");
   });
 
   it("a file's security descriptor shows its mode, and cannot be set", async () => {

@@ -216,7 +216,8 @@ async function setEnd(core: NodeCore, call: Call, handle: OpenHandle, endOfFile:
 
 /**
  * With `attributes`, read-only takes a directory's write bits on the storage, which keeps out all users and the nodes. That takes the
- * right to change its permissions, and is never done to a share's root. Otherwise it is only shown, as with `basic`.
+ * right to change its permissions, and is never done to a share's root, nor where it would destroy a mode that counts.
+ * Otherwise it is only shown, as with `basic`.
  */
 async function withoutLockout(
   core: NodeCore,
@@ -226,6 +227,7 @@ async function withoutLockout(
 ): Promise<v1.ISetInfoRequest> {
   const attributes = request.attributes ?? 0;
   if (!handle.record.directory || (attributes & Attribute.READ_ONLY) === 0) return request;
+  if (core.aclMode(handle.share) === "modes") return { basic: { attributes } };
   const { path, stat } = await mustLocate(core, handle);
   const rights = await maximalAccess(core, call, { share: handle.share, vfs: handle.vfs, path }, stat);
   return path !== "" && (rights & access.writeDac) !== 0 ? request : { basic: { attributes } };

@@ -15,7 +15,7 @@ import { type Call, handleOf, onHandle, type Reply } from "./call.js";
 import { untilNotOvertaken } from "./effect.js";
 import { changedMeanwhile, missing } from "./info.js";
 import { fileOfStream, isRoot, streamsDirectory } from "../../wire/paths.js";
-import { atPath } from "../files/locate.js";
+import { atPath, isFileOf } from "../files/locate.js";
 
 type Place = Pick<Resolved, "vfs" | "share" | "path">;
 
@@ -27,10 +27,12 @@ export async function listCall(core: NodeCore, call: Call, request: v1.IListRequ
   if (request.handle) {
     const handle = handleOf(call.session, request.handle);
     const { vfs, share } = handle;
-    const list = (path: string) =>
-      request.streams
-        ? listStreams(core, { vfs, share, path })
-        : listDirectory(core, call, { vfs, share, path }, request);
+    const list = async (path: string) => {
+      if (request.streams) return listStreams(core, { vfs, share, path });
+      const isGuarded = core.aclMode(share) !== "off";
+      const opened = isGuarded ? await openExactly(call, vfs, path, handle.record) : vfs;
+      return listDirectory(core, call, { vfs: opened, share, path }, request);
+    };
     return onHandle(core, call, handle, request.streams ? "listStreams" : "list", () =>
       atPath(core, handle, list),
     );
@@ -45,20 +47,30 @@ async function listByPath(core: NodeCore, call: Call, request: v1.IListRequest):
   const resolved = await resolve(core, call, request, wanted);
   // A directory that appears now has not been authorized.
   if (resolved.permissions !== null && resolved.stat === null) missing(resolved.path);
-  const { share, path } = resolved;
-  const vfs = call.session.record.posix ? await openResolved(call, resolved) : resolved.vfs;
+  const { share, path, stat, permissions } = resolved;
+  const { posix } = call.session.record;
+  if (posix && !(stat ?? missing(path)).directory)
+    throw new HoldfastError(ErrorCode.NOT_A_DIRECTORY, `${path}: it is not a directory`);
+  const isGuarded = stat !== null && (posix || permissions !== null);
+  const vfs = isGuarded ? await openExactly(call, resolved.vfs, path, stat) : resolved.vfs;
   return listDirectory(core, call, { vfs, share, path }, request);
 }
 
-/** The share with that very directory open: another one may take its name at any time. */
-async function openResolved(call: Call, { vfs, path, stat }: Resolved): Promise<Vfs> {
-  if (!(stat ?? missing(path)).directory)
-    throw new HoldfastError(ErrorCode.NOT_A_DIRECTORY, `${path}: it is not a directory`);
+/** The share with that very directory open: another one, with other permissions, may take its name at any time. */
+async function openExactly(
+  call: Call,
+  vfs: Vfs,
+  path: string,
+  { fileId = null, directory: isDirectory }: Pick<v1.IHandleRecord, "fileId" | "directory">,
+): Promise<Vfs> {
+  if (!isDirectory)
+    throw new HoldfastError(ErrorCode.OBJECT_PATH_NOT_FOUND, `${path}: it is not a directory`);
   const directory = await openDirectory(vfs, path).catch((error: unknown) => {
     throw isElsewhere(error) ? changedMeanwhile(path) : error;
   });
   call.directories.push(directory);
-  if ((await directory.vfs.stat(path, { bare: true }))?.fileId !== stat?.fileId) throw changedMeanwhile(path);
+  const opened = await directory.vfs.stat(path, { bare: true });
+  if (opened === null || !isFileOf({ fileId }, opened)) throw changedMeanwhile(path);
   return directory.vfs;
 }
 

@@ -29,7 +29,7 @@ export async function labelsFor(
   const asked =
     session.record.posix && posix
       ? { ...labelsIn(posix), isMasked: true }
-      : { mode: isReadOnly ? READ_ONLY_MODE : permissionBits || undefined, isMasked: false };
+      : { mode: isReadOnly ? READ_ONLY_MODE : permissionBits || posix?.mode || undefined, isMasked: false };
   return v1.PosixAttributes.encode(await modes.labelsOfNew({ path, directory }, asked)).finish();
 }
 

@@ -55,9 +55,7 @@ export async function openCall(core: NodeCore, call: Call, asked: v1.IOpenReques
   if (openOwner) needPosix(call.session, "an open owner");
   const ofStream = core.featuresOf(asked.share ?? "").streams ? fileOfStream(asked.path ?? "") : null;
   const request = ofStream === null ? asked : await streamRequest(core, call, asked, ofStream);
-  const holds = call.replay
-    ? (path: string) => accessAsCreator(core, call, request.share ?? "", path)
-    : undefined;
+  const holds = call.replay ? (path: string) => accessAsCreator(core, call, request, path) : undefined;
   for (let tries = 1; ; tries++) {
     const revision = core.revision;
     const file = await resolve(core, call, request, copyOf(wantedBy(request), { holds }));

@@ -72,7 +72,9 @@ async function copyCall(
     throw new HoldfastError(ErrorCode.INVALID_PARAMETER, `${source.path} is in share ${source.share}`);
   return onHandle(core, call, source, "copy", () =>
     withoutConflict(source, 0, Number.MAX_SAFE_INTEGER, false, async () => {
-      await atPath(core, source, (path) => core.staging.copy(call.session, vfs, to, path));
+      await atPath(core, source, (path) =>
+        core.staging.copy(call.session, vfs, to, { path, fileId: source.record.fileId ?? "" }),
+      );
       return { done: {} };
     }),
   );

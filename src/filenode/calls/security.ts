@@ -21,6 +21,7 @@ import { effectCall } from "./effect.js";
 import { fileOfStream } from "../../wire/paths.js";
 import { atPath } from "../files/locate.js";
 import { needAccess } from "./handle-access.js";
+import { sameBytes } from "../../wire/same-bytes.js";
 
 /** The descriptor in force, as clients get it. */
 export async function descriptorFor(
@@ -116,12 +117,13 @@ export async function lookupCall(core: NodeCore, { accounts }: v1.ILookupRequest
 
 /**
  * The access of the caller's handles that created the file. A creator gets all that it asks for, whatever the new file inherits,
- * and so must the repeat of a create whose response was lost.
+ * and so must the repeat of a create whose response was lost. The users of an NFS client share a principal, so there only the very
+ * handle of the request counts.
  */
 export async function accessAsCreator(
   core: NodeCore,
   call: Call,
-  share: string,
+  { share = null, handleId }: v1.IOpenRequest,
   path: string,
 ): Promise<number> {
   const { handles } = await core.options.coordinator.query({ file: { share, path } });
@@ -131,5 +133,6 @@ export async function accessAsCreator(
         principal === call.session.record.principal && state !== v1.HandleState.HANDLE_CLOSED,
     )
     .filter((handle) => handle.path === path && handle.createAction === v1.CreateAction.CREATED)
+    .filter(({ id }) => !call.authSys?.isTrusted || sameBytes(id, handleId))
     .reduce((mask, { grantedAccess }) => mask | (grantedAccess ?? 0), 0);
 }

@@ -7,6 +7,7 @@ import { expectIdentity } from "../../vfs/names.js";
 import { labelsOf } from "./attributes.js";
 import type { Effect } from "./outcome.js";
 
+const READS = 0o444;
 const OWNER = 0o700;
 const GROUP = 0o070;
 const OTHERS = 0o007;
@@ -24,6 +25,6 @@ export async function labelStaged(vfs: Vfs, own: string, effect: Effect): Promis
   if (stored.directory)
     for await (const names of vfs.names(own))
       await Promise.all(names.map((name) => labelFile(`${own}/${name}`)));
-  const excluded = (stored.mode & GROUP ? 0 : GROUP) | (stored.mode & OTHERS ? 0 : OTHERS);
+  const excluded = (stored.mode & READS & GROUP ? 0 : GROUP) | (stored.mode & READS & OTHERS ? 0 : OTHERS);
   await label(own, most & ~excluded);
 }

@@ -72,7 +72,7 @@ export class Staging {
     session: OwnedSession,
     vfs: Vfs,
     { share, path, staged }: Destination,
-    from: string,
+    from: { readonly path: string; readonly fileId: string },
   ): Promise<void> {
     const name = stagedName(session.id, staged);
     const made = birthplace(path, name);
@@ -81,7 +81,7 @@ export class Staging {
     // Of an earlier try.
     await removeTemporary(vfs, made);
     // The group and the access list are those of its new directory.
-    await vfs.copy(from, made);
+    await vfs.copy(from.path, made, from.fileId);
     await vfs.setAttributes(made, { readOnly: false });
     try {
       await this.inWorkspace(session, vfs, { share, path, staged }, (there) => there.rename(made, name));

@@ -58,7 +58,9 @@ class CopyWalk {
 
   private async copyOne({ from, info, to, there }: Copy): Promise<void> {
     const { exchange } = this;
-    if (info.directory) await exchange.files.change({ makeDirectory: to });
+    const mode = modeOfCopy(exchange, info, to);
+    if (info.directory)
+      await exchange.files.change({ makeDirectory: { ...to, ...(mode && { posix: { mode } }) } });
     const copied = info.directory ? info : await copyFile(exchange, from, to, there);
     this.sources.push({ place: from, info: copied });
     if (there === null) this.created.push({ place: to, info, isCopy: true });
@@ -119,6 +121,11 @@ class CopyWalk {
   }
 }
 
+/** Where modes protect files, a copy is as private as its original. Zero: it has the mode of any new file. */
+function modeOfCopy({ server }: Exchange, original: Info, to: Place): number {
+  return server.node.aclMode(to.share) === "modes" ? (original.mode ?? 0) & 0o777 : 0;
+}
+
 /** Ends a copy that has to be whole. */
 class Incomplete extends DavError {}
 
@@ -133,7 +140,7 @@ async function copyFile(exchange: Exchange, from: Place, to: Place, there: Info 
       const version = again ? await versionToSend(exchange, source) : null;
       await (version === null ? upload.copy(source, from) : upload.take(readerOf(source).range(version)));
       copied = (version ?? source).info;
-      await upload.finish(there, modifiedOf(copied));
+      await upload.finish(there, modifiedOf(copied), modeOfCopy(exchange, copied, to));
     } catch (error) {
       upload.discard();
       throw error;

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { withGroup, withIds } from "../../../src/auth/users/users-file.js";
-import { CLUSTER_NAME } from "../../lab/addresses.js";
+import { CLUSTER_NAME, PORTS, VIRTUAL_IP } from "../../lab/addresses.js";
 import type { Guest } from "../../lab/guest/guest.js";
 import { mountNfs, nfsClientPrograms, startNfsClient } from "../../lab/guest/nfs-mount.js";
-import type { Lab } from "../../lab/lab.js";
+import { type Lab, PASSWORD } from "../../lab/lab.js";
 import { useLab } from "../../lab/mocha.js";
 import { CHECKOUT } from "../../lab/network.js";
 import { WITHIN_MS } from "../../lab/processes.js";
@@ -77,7 +77,7 @@ describe("a share with modes, beside Linux itself", function () {
         await importFiles(lab);
       },
     },
-    { ...nfsClientPrograms(), python3: "python3", exportfs: "nfs-kernel-server" },
+    { ...nfsClientPrograms(), python3: "python3", "qemu-img": "qemu-utils", exportfs: "nfs-kernel-server" },
   );
 
   before(async () => {
@@ -106,7 +106,7 @@ describe("a share with modes, beside Linux itself", function () {
         await Promise.race([once(stdio, "data"), result]);
         await node.kill();
         await result;
-        await node.start();
+        node.start();
         await lab().untilReady();
       }
       assert.equal((await result).stderr, "");
@@ -153,6 +153,51 @@ describe("a share with modes, beside Linux itself", function () {
         await client.close();
       }
     });
+
+  it("a copy over WebDAV is as private as its original", async () => {
+    await script(
+      guest,
+      "mkdir home; mkdir -m 700 home/ssh; (umask 77; echo key >home/ssh/key); chown -R 2001 home",
+      "/holdfast/demo",
+    );
+    const headers = { authorization: `Basic ${btoa(`anna:${PASSWORD}`)}`, destination: "/demo/home/copy" };
+    assert.equal(
+      (await fetch(`http://${VIRTUAL_IP}:${PORTS.dav}/demo/home/ssh`, { method: "COPY", headers })).status,
+      201,
+    );
+    assert.equal(
+      await script(guest, "stat -c '%a %u' copy copy/key", "/holdfast/demo/home"),
+      "700 2001\n600 2001\n",
+    );
+  });
+
+  it("qemu-img preallocates and maps a disk image, which is trimmed through a kill", async () => {
+    await mountNfs(guest, `${CLUSTER_NAME}:/demo`, "/holdfast/v4.2", ["vers=4.2", "nosuid", "nodev"]);
+    const run = (commands: string) => script(guest, commands, "/holdfast/v4.2");
+    const mebibytes = () =>
+      statSync(lab().nodes[0].host.path(join(lab().mountPoint, "demo", "image"))).blocks >> 11;
+    await run("qemu-img create -f raw -o preallocation=falloc image 8M");
+    assert.equal(mebibytes(), 8);
+    await run("qemu-io -f raw -c 'write -P 7 0 2M' image");
+    const node = await until("a host has the virtual IP", WITHIN_MS, () => lab().virtualIpOwner());
+    await Promise.all([
+      run("qemu-io -f raw -d unmap -c 'discard 1M 7M' -c 'read -P 7 0 1M' image"),
+      node.kill(),
+    ]);
+    node.start();
+    assert.equal(mebibytes(), 1);
+    const extents = JSON.parse(await run("qemu-img map -f raw --output=json image")) as {
+      length: number;
+      data: boolean;
+    }[];
+    assert.deepEqual(
+      extents.map(({ length, data }) => [length >> 20, data]),
+      [
+        [1, true],
+        [7, false],
+      ],
+    );
+  });
 
   it("moving out gives back every owner and mode", async () => {
     await script(guest, "umount /holdfast/*");

@@ -3,6 +3,7 @@ import type { ExportEntry } from "../../../src/wire/export-entries.js";
 import type { NfsTalker } from "./client.js";
 import * as ops from "./operations.js";
 import { NfsWorld, useNfs } from "./world.js";
+import { quiet } from "../../filenode/world.js";
 
 const [ANNA, BEN, STAFF, NOBODY] = [2001, 2002, 3000, 65_534];
 const from = "192.0.2.0/24";
@@ -66,6 +67,32 @@ describe("NFS on a share with modes", () => {
       assert.equal(await a.statusOn(home, tried), "ACCESS");
     await world.failOver();
     assert.equal(await a.statusOn(file, ops.read(ops.ANONYMOUS)), "OK");
+  });
+
+  it("gives a creator's access to no other user, whose open after a failover may be a replay", async () => {
+    await a.as(ANNA).create("f");
+    await world.failOver();
+    a.as(BEN);
+    assert.equal(await opening("f", ops.WRITE), "ACCESS");
+  });
+
+  it("lets a user wait for a directory that is still being made for that user at another host", async () => {
+    const b = await world.mount("b");
+    let release: (() => void) | undefined;
+    const reached = new Promise<void>((resolve) => {
+      world.storageFaults = (operation) => {
+        if (operation !== "setAttributes" || release) return undefined;
+        resolve();
+        return new Promise<void>((go) => (release = go));
+      };
+    });
+    const made = a.as(ANNA).mkdir("d");
+    await reached;
+    const below = b.as(ANNA).statusOn(await b.lookUp("d"), ops.mkdir("e"));
+    await quiet();
+    release?.();
+    await made;
+    assert.equal(await below, "OK");
   });
 
   it("lets a writer touch a file, and only its owner choose a time", async () => {
