@@ -26,7 +26,10 @@ export async function moveVirtualIpTo(site: Deployment, host: Host): Promise<voi
 }
 
 /** The monitors give the rank to the MDS that asks for this file system. */
-export async function moveMdsTo({ operator, hosts }: Deployment, host: Host): Promise<void> {
+export async function moveMdsTo(
+  { operator, hosts }: Pick<Deployment, "operator" | "hosts">,
+  host: Host,
+): Promise<void> {
   const id = "abc"[hosts.indexOf(host)];
   await must(operator, `ceph config set mds.${id} mds_join_fs ${CEPH_FS}`);
   await poll(`mds.${id} is active`, async () =>
@@ -65,7 +68,7 @@ export async function untilStorageIsWhole({ operator, hosts, options }: Deployme
   if (options.storage === "gluster")
     return void (await shows(
       hosts[0] as Host,
-      "gluster volume heal shares; gluster volume heal shares info",
+      "gluster volume heal shares || true; gluster volume heal shares info",
       /(entries: 0\n[^]*){3}/,
     ));
   await shows(operator, "ceph status", /quorum a,b,c[^]* 3 up/);
