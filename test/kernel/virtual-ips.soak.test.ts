@@ -39,7 +39,8 @@ describe("Linux 6.1 with mounts at two virtual IPs", function () {
   it("no session changes its node, with nconnect, max_connect and multichannel", async () => {
     for (const [i, address] of ADDRESSES.entries()) {
       await mountNfs(guest, `${address}:/demo`, `/nfs${i}`, ["vers=4.1", "nconnect=2", "max_connect=4"]);
-      await mount(guest, address, `/smb${i}`, "multichannel", "max_channels=2");
+      // Under a lease, Linux keeps its locks to itself.
+      await mount(guest, address, `/smb${i}`, "multichannel", "max_channels=2", "nolease");
       writers.push(
         new Writer(guest, `/nfs${i}`, `nfs${i}`, writerRepeating([])),
         new Writer(guest, `/smb${i}`, `smb${i}`),
