@@ -89,6 +89,11 @@ export async function install(context: CliContext, path: string, options: Instal
   if (files.refusal !== undefined && !options.overwrite && !options.dryRun) throw files.refusal;
   const isStale = writes(CONFIG, unitFile(NODE_UNIT));
   const mustPromote = config.cluster.join && (!isRunning || (await roleOf(context, config)) === "learner");
+  // A restart would move the virtual IP.
+  const ofKeepalived =
+    site.virtualIp === undefined ? [] : service(KEEPALIVED_UNIT, writes(KEEPALIVED), "reload");
+  // The plan gives a node new addresses as soon as it has registered with them.
+  const isKeepalivedFirst = isRunning && Array.isArray(site.virtualIp);
   const changes = [
     ...ofAccount,
     ...directory(ETC, 0o755),
@@ -105,12 +110,12 @@ export async function install(context: CliContext, path: string, options: Instal
       : turnOff(MONITORS_UNIT)),
     // It needs the node's ports.
     ...(isRunning ? [] : [checkHost(context, account)]),
+    ...(isKeepalivedFirst ? ofKeepalived : []),
     ...service(WATCHDOG_UNIT, writes(unitFile(WATCHDOG_UNIT))),
     ...service(NODE_UNIT, isStale),
     ...(isRunning && !isStale ? [] : [awaitNode(context, config)]),
     ...(mustPromote ? [promote(context, config)] : []),
-    // A restart would move the virtual IP.
-    ...(site.virtualIp === undefined ? [] : service(KEEPALIVED_UNIT, writes(KEEPALIVED), "reload")),
+    ...(isKeepalivedFirst ? [] : ofKeepalived),
   ];
   // Before the start, which may need them.
   const peers = site.virtualIp === undefined ? null : vrrpPeers(String(bundle.read(KEEPALIVED_CONF)), config);

@@ -32,11 +32,11 @@ describe(`a cluster of release ${LATEST_RELEASE} with one virtual IP`, function 
     const scene = Scene.in(lab());
     const restart = (node: LabNode) =>
       scene.through(async () => {
+        await reloadKeepalived(node.host, node.data, lab().virtualIps);
         await node.stop();
         node.program = undefined;
         lab().configure(node);
         node.start();
-        await reloadKeepalived(node.host, node.data, lab().virtualIps);
         await lab().untilReady();
       });
     await scene.addClients([VIRTUAL_IP]);
