@@ -59,7 +59,6 @@ export class MarkDown {
   async run(mount: string, blocklisted: Promise<boolean>): Promise<Rank[] | undefined> {
     const { host } = endpointOf(mount);
     if (mount === this.lastMount || this.isRateLimited(host)) return undefined;
-    this.lastMount = mount;
     const marked: Daemon[] = [];
     const [ranks] = await Promise.all([
       this.attempt(() => this.failMds(host, marked, blocklisted)),
@@ -67,6 +66,7 @@ export class MarkDown {
       this.attempt(() => this.markOsds(host, marked)),
     ]);
     if (marked.length > 0) {
+      this.lastMount = mount;
       const { clock, log } = this.env.runtime;
       this.recent.push({ host, atMs: clock.monotonicMs() });
       log.warn({ host, daemons: marked.map(({ name }) => name) }, "Ceph was told of a dead host");

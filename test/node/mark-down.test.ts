@@ -88,10 +88,12 @@ describe("the fence for a Ceph on the nodes' hosts", function () {
     }
   });
 
-  it("leaves the daemons of a host that responds alone", async () => {
+  it("leaves the daemons of a host that responds alone, until a repeated fence finds it silent", async () => {
     const { ceph, evict, closed } = await setup();
     ceph.isDead = false;
     assert.deepEqual([await evict(), closed], [[], []]);
+    ceph.isDead = true;
+    assert.deepEqual(await evict(), TOLD);
   });
 
   it("without markDown tells nothing, and asks the successor of a dead MDS", async () => {
