@@ -38,6 +38,7 @@ describe("the cluster.yaml of the manual", () => {
       settings: [],
     });
     assert.match(nfs?.listen ?? "", /:2049$/);
-    assert.equal(shares.find(({ name }) => name === "home")?.nfs?.[0]?.as, "user:anna");
+    const share = shares.find(({ name }) => name === "home");
+    assert.deepEqual([share?.modes, share?.nfs?.[0]?.squash, share?.nfs?.length], [true, "none", 2]);
   });
 });
