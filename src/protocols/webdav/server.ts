@@ -242,7 +242,7 @@ class WebDav {
     if (response === undefined || response.headersSent) return void socket.destroy();
     if (SILENT.test(response.req.method ?? "") && response.req.complete) return;
     response.setHeader("connection", "close");
-    this.reject(response.req, response, new Unavailable("the request has made no progress"), null);
+    this.reject(socket, response.req, response, new Unavailable("the request has made no progress"), null);
   }
 
   private async serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
@@ -278,7 +278,7 @@ class WebDav {
       authorize(exchange, this.parts.node.rightOf(this.parts.node.identityOf(user), urls.place.share));
       await this.run(exchange, handler);
     } catch (thrown) {
-      this.reject(request, response, thrown, urls);
+      this.reject(socket, request, response, thrown, urls);
     } finally {
       this.running -= 1;
       if (this.pending.get(socket) === response) this.pending.delete(socket);
@@ -295,6 +295,7 @@ class WebDav {
 
   private async run(exchange: Exchange, handler: Handler): Promise<void> {
     const { request, response, files } = exchange;
+    const { socket } = request;
     const { view } = this.server;
     for (;;) {
       const elsewhere = request.headers[PASSED_ON] === undefined ? await ownerElsewhere(exchange) : null;
@@ -311,7 +312,7 @@ class WebDav {
         if (!(error instanceof NotReached)) throw error;
         await files.pause(error);
         // A client that has given up may have repeated the request and sent later ones.
-        if (response.headersSent || request.socket.destroyed) throw error;
+        if (response.headersSent || socket.destroyed) throw error;
       }
     }
   }
@@ -328,7 +329,9 @@ class WebDav {
     await forward(request, response, { address, tls, signal: down.signal }, from, urls.origin).finally(stop);
   }
 
+  /** `socket` is passed because Node.js sets `request.socket` to null when a pipeline destroys the request. */
   private reject(
+    socket: Socket,
     request: IncomingMessage,
     response: ServerResponse,
     thrown: unknown,
@@ -336,12 +339,12 @@ class WebDav {
   ): void {
     const { log } = this.parts.runtime;
     const error = rejectionOf(thrown, request, this.server.view);
-    if (response.headersSent || request.socket.destroyed || error === null) {
+    if (response.headersSent || socket.destroyed || error === null) {
       log.info(
         { method: request.method, url: request.url, why: String(thrown) },
         "a WebDAV request has no response",
       );
-      return void request.socket.destroy();
+      return void socket.destroy();
     }
     if (error.status === 500) log.error({ error: (thrown as Error).stack }, "a WebDAV request failed");
     const named = error.reason !== null;
@@ -357,7 +360,7 @@ class WebDav {
     response.end(request.method === "HEAD" ? undefined : body);
     if (!unread) return;
     request.resume();
-    this.parts.runtime.scheduler.after(READ_ON_MS, () => request.socket.destroy());
+    this.parts.runtime.scheduler.after(READ_ON_MS, () => socket.destroy());
   }
 }
 
