@@ -88,7 +88,7 @@ bench-failover: build ## measure failover latency; KILLS=n MOVES=n CALM=n ONLY=n
 	@JSON="$(JSON)" KILLS="$(KILLS)" MOVES="$(MOVES)" CALM="$(CALM)" ONLY="$(ONLY)" \
 		$(NODE) dist/bench/failover/main.js
 
-bench-peers: build ## measure against Samba with CTDB and NFS-Ganesha, as root; ONLY=files,nfs,failover,ceiling,reclaim ROUNDS=n KILLS=n JSON=file
+bench-peers: build ## measure against Samba with CTDB and NFS-Ganesha, as root; ONLY=files,nfs,failover,same-hosts,ceiling,reclaim ROUNDS=n KILLS=n JSON=file
 	@ONLY="$(ONLY)" ROUNDS="$(ROUNDS)" KILLS="$(KILLS)" JSON="$(JSON)" $(NODE) dist/bench/peers/main.js
 
 bench-scale: build ## measure a million handles; ONLY=state|live|snapshot|restart JSON=file

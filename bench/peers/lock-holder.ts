@@ -15,6 +15,7 @@ import { getsLock, LOCKED_BYTE } from "./clusters.js";
 import { secondsSince } from "./waiting.js";
 
 const BLOCK_BYTES = 512;
+const PAUSE_MS_MAX = 3 * WITHIN_MS;
 const WRITE_EVERY_MS = 20;
 const RIVAL_EVERY_MS = 200;
 const WRITES_AFTERWARDS = 10;
@@ -82,7 +83,7 @@ export class LockHolder {
         await this.client.write(this.file, block, this.#blocks.length * BLOCK_BYTES);
       } catch (error) {
         if (this.client.isConnected || !this.#isStruck) throw error;
-        await until("the writer is back", WITHIN_MS, () => this.#comeBack());
+        await until("the writer is back", PAUSE_MS_MAX, () => this.#comeBack());
         left = WRITES_AFTERWARDS;
         continue;
       }
@@ -109,7 +110,7 @@ export class LockHolder {
   /** True if the lock is refused from the fault on, and once more when the writer is back. */
   async #contend(): Promise<boolean> {
     let rival: WindowsClient | undefined;
-    const { isKept } = await until("the rival has its answer", WITHIN_MS, async () => {
+    const { isKept } = await until("the rival has its answer", PAUSE_MS_MAX, async () => {
       await sleep(RIVAL_EVERY_MS);
       const isLast = this.#isBack;
       if (!rival?.isConnected) rival = await WindowsClient.connect(this.rivalPlace);

@@ -1,6 +1,6 @@
 /**
  * `make bench-peers`: Holdfast beside what users would run instead, on the same hosts and storage of the lab. Environment: ONLY (parts,
- * comma-separated: files, nfs, failover, ceiling, reclaim), ROUNDS (3), KILLS (of each server: 3), JSON (file for every value; those
+ * comma-separated: files, nfs, failover, same-hosts, ceiling, reclaim), ROUNDS (3), KILLS (of each server: 3), JSON (file for every value; those
  * of parts that do not run now are kept), LAB_KEEP=1 (keeps the logs).
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
@@ -20,6 +20,7 @@ import { holdfastNfs, NFS_SHARE } from "./nfs-server.js";
 import { nfs, NFS_PROGRAMS } from "./nfs.js";
 import { reclaim } from "./reclaim.js";
 import type { Report } from "../results.js";
+import { ctdbOnSameHosts, ON_SAME_HOSTS } from "./same-hosts.js";
 import { addCephUser } from "./storage.js";
 import { say } from "./waiting.js";
 
@@ -36,6 +37,7 @@ const PARTS = {
   files: [ON_CEPH, CTDB_PROGRAMS],
   nfs: [ON_CEPH, { ...GANESHA_PROGRAMS, ...NFS_PROGRAMS }],
   failover: [ON_CEPH, CTDB_PROGRAMS],
+  "same-hosts": [ON_SAME_HOSTS, CTDB_PROGRAMS],
   ceiling: [ON_LOCAL_DISK, { smbd: "samba" }],
   reclaim: [ON_LOCAL_DISK, { smbd: "samba", ...CIFS_PROGRAMS }],
 } as const;
@@ -134,6 +136,8 @@ await run("failover", `Runs of each fault: ${kills}.`, async () => {
     });
   return failoverReport(outcomes);
 });
+
+await run("same-hosts", `Runs: ${kills}.`, () => ctdbOnSameHosts(kills));
 
 await inLab(ON_LOCAL_DISK, async (lab) => {
   const samba = await startSambaOn(lab, lab.nodes[0].host);

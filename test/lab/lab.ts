@@ -43,6 +43,8 @@ export type { StorageKind };
 export interface LabOptions {
   /** `ceph` is mounted with ceph-fuse, but in a guest with the kernel's client. */
   readonly storage: StorageKind;
+  /** Ceph only: its daemons run on the nodes' hosts. */
+  readonly isColocated?: boolean;
   /** Runs keepalived on each node's host. */
   readonly virtualIp?: boolean;
   /** Its addresses, if there are several. */
@@ -77,7 +79,16 @@ export function missing(
   });
 }
 
-function storageOf(network: Network, { storage, mountOptions, volumeOptions }: LabOptions): Storage {
+function storageOf(
+  network: Network,
+  { storage, isColocated, mountOptions, volumeOptions }: LabOptions,
+): Storage {
+  if (isColocated)
+    return cephStorage(
+      network,
+      mountOptions,
+      NODE_NAMES.map((name) => ADDRESSES[name]),
+    );
   if (storage === "ceph") return (IN_GUEST ? cephKernelStorage : cephStorage)(network, mountOptions);
   if (storage === "gluster") return glusterStorage(network, mountOptions, volumeOptions);
   if (storage === "nfs") return nfsStorage(network.directory, mountOptions, volumeOptions);
@@ -160,7 +171,9 @@ export class Lab {
 
   async #setUp(): Promise<void> {
     mkdirSync(this.mountPoint);
-    await this.storage.start(...this.storageHosts);
+    const [n1, n2, n3] = this.nodes;
+    const servers: Servers = this.options.isColocated ? [n1.host, n2.host, n3.host] : this.storageHosts;
+    await this.storage.start(...servers);
     await Promise.all(this.nodes.map((node) => node.mount()));
     const directories = [...this.#shares().map(({ path }) => path), ...this.nodes.map(({ data }) => data)];
     await this.nodes[0].host.must(["install", "-d", `-o${SERVICE_ID}`, `-g${SERVICE_ID}`, ...directories]);
