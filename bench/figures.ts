@@ -25,6 +25,7 @@ const part = (command: string, only: string, sections = [only]): Benchmark => ({
 const BENCHMARKS: readonly Benchmark[] = [
   part("peers/main.js", "files,nfs,failover", ["peers-files", "peers-nfs", "peers-failover"]),
   { sections: ["deployed"], command: "failover/deployed.js" },
+  { sections: ["addresses"], command: "virtual-ips.js" },
   { sections: ["release"], command: "release.js" },
   part("peers/main.js", "ceiling,reclaim", ["peers-ceiling", "peers-reclaim", "peers-mount"]),
   part("clients.js", "cost", ["cost", "derived"]),
