@@ -60,7 +60,7 @@ export function refusalToAdd(who: Credentials, directory: Inode): Refusal {
   return may(who, directory, W_OK | X_OK) ? null : "EACCES";
 }
 
-/** For unlink, rmdir, and both names of a rename. Without an `entry`: whoever owns it. */
+/** For unlink, rmdir, and both names of a rename. Without an `entry`: for an entry of any owner. */
 export function refusalToRemove(who: Credentials, directory: Inode, entry?: Inode): Refusal {
   const isGuarded = directory.mode & S_ISVTX && !isOwnerOrRoot(who, directory) && who.uid !== entry?.uid;
   return refusalToAdd(who, directory) ?? (isGuarded ? "EPERM" : null);
