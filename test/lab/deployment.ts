@@ -14,6 +14,7 @@ import { PASSWORD } from "./lab.js";
 import { commandsOf } from "./manual.js";
 import { joinNetwork } from "./namespaces.js";
 import { Network } from "./network.js";
+import { installNewestCeph } from "./newest-ceph.js";
 import { outputOf, WITHIN_MS } from "./processes.js";
 import type { Servers } from "./storage.js";
 
@@ -24,6 +25,8 @@ export interface DeploymentOptions {
   readonly storage: "ceph" | "gluster";
   /** The storage's servers run on the nodes' hosts. */
   readonly isColocated?: boolean;
+  /** Ceph's daemons, ceph-fuse and `ceph` are those of Debian's sid. */
+  readonly hasNewestCeph?: boolean;
   readonly objectStore?: ObjectStore;
 }
 
@@ -51,6 +54,7 @@ export class Deployment {
     try {
       const deb = await buildDeb(network.directory);
       const bare = new BareHosts(network, join(network.directory, "prefix"));
+      if (options.hasNewestCeph) await installNewestCeph(join(network.directory, "prefix", "bin"));
       const { storage, isColocated } = options;
       const places = isColocated
         ? NODE_NAMES.map((name) => [name, ADDRESSES[name]] as const)
