@@ -32,7 +32,10 @@ export class Results {
   }
 
   median(server: string): Column {
-    return [server, (row) => figure(median(this.#of(row, server)))];
+    return [
+      server,
+      (row) => (this.#of(row, server).length === 0 ? "" : figure(median(this.#of(row, server)))),
+    ];
   }
 
   spread(server: string, unit = ""): Column {

@@ -6,15 +6,19 @@ import { script } from "../../test/kernel/client.js";
 import type { Guest } from "../../test/lab/guest/guest.js";
 import { mountNfs, nfsClientPrograms, startNfsClient } from "../../test/lab/guest/nfs-mount.js";
 import type { Lab } from "../../test/lab/lab.js";
+import { CHECKOUT } from "../../test/lab/network.js";
 import { GuestProgram, PERL } from "./guest-program.js";
 import type { NfsServer } from "./nfs-server.js";
+import { ownRates } from "./own-rate.js";
 import { inTurn, type Report, Results } from "../results.js";
 import { onStorage } from "./storage.js";
 import { say, secondsSince } from "./waiting.js";
 
-export const NFS_PROGRAMS = { ...nfsClientPrograms(), ...PERL };
+export const NFS_PROGRAMS = { ...nfsClientPrograms(), ...PERL, git: "git" };
 
 const FILES = 200;
+const AT_ONCE = 8;
+const STORAGE = "the mount alone";
 const MEGABYTES = 64;
 const STEP_EVERY_MS = 20;
 const STEPS_AROUND_KILL = 10;
@@ -72,25 +76,66 @@ async function bytesFetched(guest: Guest, server: NfsServer): Promise<number> {
   return Number(/bytes:\s+(?:\d+ ){4}(\d+)/.exec(mounts.slice(mounts.indexOf(` ${pointOf(server)} `)))?.[1]);
 }
 
-/** Files a second, by row. */
+/** Files a second, by row. The programs divide the files among them, in a directory each. */
 async function smallFiles(
   lab: Lab,
   guest: Guest,
   server: NfsServer,
   name: string,
+  count = 1,
 ): Promise<Map<string, number>> {
-  const program = new GuestProgram(guest, SMALL_FILES, `${pointOf(server)}/${name}`, String(FILES));
+  const names = Array.from({ length: count }, (_, n) => `${name}-${n}`);
+  const programs = names.map(
+    (each) => new GuestProgram(guest, SMALL_FILES, `${pointOf(server)}/${each}`, String(FILES / count)),
+  );
+  const askAll = (line = "") => Promise.all(programs.map((program) => program.ask(line)));
   const rates = new Map<string, number>();
   for (const step of SMALL_STEPS) {
     if (step.startsWith("open")) await dropCache(guest);
-    await program.ask();
+    await askAll();
     const began = performance.now();
-    await program.ask(step);
-    rates.set(`${step}, files/s`, FILES / secondsSince(began));
+    await askAll(step);
+    rates.set(`${count > 1 ? `${count} programs: ` : ""}${step}, files/s`, FILES / secondsSince(began));
   }
-  await program.end();
-  assert.deepEqual(readdirSync(onStorage(lab, server.directory, name)), [], `${server.name} has left files`);
+  await Promise.all(programs.map((program) => program.end()));
+  for (const each of names)
+    assert.deepEqual(
+      readdirSync(onStorage(lab, server.directory, each)),
+      [],
+      `${server.name} has left files`,
+    );
   return rates;
+}
+
+/** Makes /tree.tar of the protocols' sources. Their repository stays on the guest's disk, in /tree.git. Prints how many they are. */
+const MAKE_TREE = `
+  tar cf /tree.tar .; git init -q --bare /tree.git
+  export GIT_DIR=/tree.git GIT_WORK_TREE=.
+  git add .; git -c user.name=bench -c user.email=bench@example.org commit -qm tree; git ls-files | wc -l`;
+
+/** Files a second, by row. */
+async function sourceTree(
+  guest: Guest,
+  server: NfsServer,
+  name: string,
+  files: number,
+): Promise<Map<string, number>> {
+  const path = `${pointOf(server)}/${name}`;
+  const rateOf = async (command: string) => {
+    const output = await script(guest, `TIMEFORMAT=%R; { time ${command}; } 2>&1`, path);
+    assert.match(output, /^[\d.]+\s*$/, `${server.name}: ${command} says ${output}`);
+    return files / Number(output);
+  };
+  const status = "git --git-dir=/tree.git --work-tree=. status --porcelain";
+  await guest.must(["mkdir", path]);
+  const extracted = await rateOf("tar xf /tree.tar --no-same-owner");
+  // The first run compares the content, and updates the index.
+  await rateOf(status);
+  await script(guest, "echo 3 >/proc/sys/vm/drop_caches; git --version");
+  return new Map([
+    ["`tar x` of a source tree, files/s", extracted],
+    ["`git status` of it with a cold cache, files/s", await rateOf(status)],
+  ]);
 }
 
 /** Megabytes a second, by row. The guest has the source in /large. */
@@ -193,6 +238,7 @@ async function compare(
         `port=${server.port}`,
       ]);
   await script(guest, `head -c ${MEGABYTES}000000 /dev/urandom >/large`);
+  const files = Number(await script(guest, MAKE_TREE, `${CHECKOUT}/src/protocols`));
   for (const server of servers) await smallFiles(lab, guest, server, "warm-up");
   say("nfs: mounted and warmed up");
 
@@ -210,6 +256,11 @@ async function compare(
   };
   const [rates, waits] = [new Results(), new Results()];
   await inRounds(rounds, rates, "small", (server, name) => smallFiles(lab, guest, server, name));
+  for (let round = 0; round < rounds; round++)
+    for (const [i, rate] of ownRates(onStorage(lab, `own-${round}`), FILES).entries())
+      rates.add(`${SMALL_STEPS[i]}, files/s`, STORAGE, rate);
+  await inRounds(rounds, rates, "parallel", (server, name) => smallFiles(lab, guest, server, name, AT_ONCE));
+  await inRounds(rounds, rates, "tree", (server, name) => sourceTree(guest, server, name, files));
   await inRounds(rounds, rates, "large", (server, name) => largeFile(lab, guest, server, name));
   await inRounds(kills, waits, "kills", (server, name) => pauses(lab, guests, server, name));
 
@@ -221,7 +272,11 @@ async function compare(
         "longest wait at a kill",
         servers.map(({ name }) => waits.spread(name, "s")),
       ),
-      rates.table("rate", [...servers.map(({ name }) => rates.median(name)), ...ratios]),
+      rates.table("rate", [
+        ...servers.map(({ name }) => rates.median(name)),
+        ...ratios,
+        rates.median(STORAGE),
+      ]),
     ],
     values: { ...waits.values, ...rates.values },
   };
