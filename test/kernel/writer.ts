@@ -29,6 +29,7 @@ export class Writer {
   #count = 0;
   #askedMs = 0;
   #ended = "";
+  #onPaused: (() => void) | null = null;
   readonly #job: GuestJob;
 
   constructor(
@@ -45,7 +46,7 @@ export class Writer {
     this.#job.stdio.on("data", () => {
       this.#count += 1;
       this.longestMs = Math.max(this.longestMs, performance.now() - this.#askedMs);
-      setTimeout(() => this.#ask(), PAUSE_MS);
+      setTimeout(() => (this.#onPaused ? this.#onPaused() : this.#ask()), PAUSE_MS);
     });
     this.#ask();
   }
@@ -64,6 +65,20 @@ export class Writer {
       () => this.#ended || this.#count >= before + 2,
     );
     assert.equal(this.#ended, "");
+  }
+
+  /** Runs `read` between two records. ceph-fuse may return wrong bytes from a file that grows (src/vfs/fuse-reads.ts). */
+  async whilePaused<T>(read: () => Promise<T>): Promise<T> {
+    let isPaused = false;
+    this.#onPaused = () => (isPaused = true);
+    await until(`the writer of ${this.name} pauses`, WITHIN_MS, () => this.#ended || isPaused);
+    assert.equal(this.#ended, "");
+    try {
+      return await read();
+    } finally {
+      this.#onPaused = null;
+      this.#ask();
+    }
   }
 
   end(): void {

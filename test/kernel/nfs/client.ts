@@ -145,9 +145,11 @@ export class NfsClients {
   }
 
   async assertNothingLost(): Promise<void> {
-    const { acknowledged } = this.writer;
-    const stored = await this.lab.nodes[0].host.must(["cat", join(this.lab.mountPoint, "demo", "records")]);
-    assert.equal(stored.slice(0, acknowledged.length), acknowledged);
+    const { lab, writer } = this;
+    const read = ["dd", `if=${join(lab.mountPoint, "demo", "records")}`, "iflag=direct", "bs=1M"];
+    await writer.whilePaused(async () =>
+      assert.equal(await lab.nodes[0].host.must(read), writer.acknowledged),
+    );
     assert.equal(await recoveriesOf(this.guest), this.recoveries);
   }
 }
