@@ -33,7 +33,8 @@ export function webdav(parts: ProtocolParts): readonly Protocol[] {
     domain: parts.domain,
     view: clusterView(config.name, replica, runtime.clock),
     forwarding: forwarding(replica),
-    certificate: certificate && key ? new Certificate({ certificate, key }, runtime) : null,
+    certificate:
+      certificate && key ? new Certificate({ certificate, key, authority: config.tls?.ca }, runtime) : null,
   };
   return [webdavProtocol(dav, parts.listenerAt(listen, "WebDAV"))];
 }

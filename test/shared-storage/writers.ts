@@ -245,6 +245,10 @@ export class Writer {
   async stop(): Promise<void> {
     this.isOver = true;
     await this.running;
+    this.assertWorks();
+  }
+
+  assertWorks(): void {
     if (this.failure !== undefined) throw this.failure;
   }
 

@@ -1,8 +1,18 @@
 import { X509Certificate } from "node:crypto";
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import type { Server } from "node:https";
-import { createSecureContext } from "node:tls";
+import type { Socket } from "node:net";
+import {
+  checkServerIdentity,
+  connect,
+  createSecureContext,
+  rootCertificates,
+  type SecureContext,
+  type TLSSocket,
+} from "node:tls";
+import { isDeepStrictEqual } from "node:util";
 import type { Runtime } from "../../runtime/api.js";
 import { every } from "../../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
@@ -13,22 +23,34 @@ const LOOK_EVERY_MS = 60_000;
 interface Pems {
   readonly cert: Buffer;
   readonly key: Buffer;
+  /** The cluster's CA; empty without one. */
+  readonly authority: string;
 }
 
-/** The certificate that people's computers see: of the name by which they know the file server, the same at all nodes. */
+/** The certificate that WebDAV clients see: one for all nodes, or this node's own from the cluster's CA. */
 export class Certificate {
   private pems: Pems;
   private server: Server | null = null;
+  private trusted: SecureContext | null = null;
+  private distrusted = "";
   /** Ends the looks at the files. */
   stop = (): void => {};
 
   /** Throws HoldfastError when the files cannot be used. */
   constructor(
-    private readonly files: { readonly certificate: string; readonly key: string },
+    private readonly files: {
+      readonly certificate: string;
+      readonly key: string;
+      readonly authority?: string | undefined;
+    },
     private readonly runtime: Pick<Runtime, "clock" | "scheduler" | "log">,
   ) {
     try {
-      this.pems = this.checked({ cert: readFileSync(files.certificate), key: readFileSync(files.key) });
+      this.pems = this.checked({
+        cert: readFileSync(files.certificate),
+        key: readFileSync(files.key),
+        authority: files.authority ? readFileSync(files.authority, "utf8") : "",
+      });
     } catch (error) {
       throw new HoldfastError(
         ErrorCode.INVALID_ARGUMENT,
@@ -46,12 +68,32 @@ export class Certificate {
     return server;
   }
 
-  /** By which another node is recognised as one of the same file server. */
-  identity(): { readonly name: string; readonly certificate: Buffer } {
-    const { subjectAltName = "", subject } = new X509Certificate(this.pems.cert);
-    const name =
-      /(?:DNS|IP Address):([^,\s]+)/.exec(subjectAltName)?.[1] ?? /CN=(.+)/.exec(subject)?.[1] ?? "";
-    return { name: name.replace("*", "node"), certificate: this.pems.cert };
+  /**
+   * Starts TLS on a connection to another node. That node has to show this very certificate, whose CA may be unknown here, or a valid
+   * one for its host or for this certificate's name.
+   */
+  async secure(socket: Socket, host: string, signal: AbortSignal): Promise<TLSSocket> {
+    const { cert, authority } = this.pems;
+    const own = new X509Certificate(cert);
+    const secured = connect({
+      socket,
+      secureContext: (this.trusted ??= createSecureContext({ ca: [cert, authority, ...rootCertificates] })),
+      checkServerIdentity: (_, peer) =>
+        checkServerIdentity(nameOf(own), peer) && checkServerIdentity(host, peer),
+      // The verdict follows below, before anything is sent.
+      rejectUnauthorized: false,
+    });
+    await once(secured, "secureConnect", { signal });
+    if (secured.authorized || secured.getPeerX509Certificate()?.raw.equals(own.raw)) return secured;
+    secured.destroy();
+    const error = `the WebDAV certificate of ${host} is not trusted: ${String(secured.authorizationError)}`;
+    if (error !== this.distrusted)
+      this.runtime.log.warn(
+        { error },
+        "WebDAV requests cannot be forwarded; give all nodes the same dav.certificate",
+      );
+    this.distrusted = error;
+    throw new Error(error);
   }
 
   /** Takes what the files hold now, also where that is unchanged. */
@@ -64,9 +106,11 @@ export class Certificate {
     const { log } = this.runtime;
     const file = this.files.certificate;
     try {
-      const pems = { cert: await readFile(file), key: await readFile(this.files.key) };
-      if (!always && pems.cert.equals(this.pems.cert) && pems.key.equals(this.pems.key)) return;
+      const authority = this.files.authority ? await readFile(this.files.authority, "utf8") : "";
+      const pems = { cert: await readFile(file), key: await readFile(this.files.key), authority };
+      if (!always && isDeepStrictEqual(pems, this.pems)) return;
       this.pems = this.checked(pems);
+      this.trusted = null;
       this.server?.setSecureContext(pems);
       log.info({ file }, "the WebDAV certificate was reloaded");
     } catch (error) {
@@ -84,4 +128,9 @@ export class Certificate {
     createSecureContext(pems);
     return pems;
   }
+}
+
+function nameOf({ subjectAltName = "", subject }: X509Certificate): string {
+  const name = /(?:DNS|IP Address):([^,\s]+)/.exec(subjectAltName)?.[1] ?? /CN=(.+)/.exec(subject)?.[1] ?? "";
+  return name.replace("*", "node");
 }

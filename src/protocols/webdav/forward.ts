@@ -1,14 +1,14 @@
+import { once } from "node:events";
 import {
-  type ClientRequest,
   type IncomingHttpHeaders,
   type IncomingMessage,
   request as httpRequest,
   type ServerResponse,
 } from "node:http";
-import { request as httpsRequest } from "node:https";
+import { connect, type Socket } from "node:net";
 import { pipeline } from "node:stream/promises";
-import { rootCertificates } from "node:tls";
 import type { Ingress } from "../../access/exposure.js";
+import type { Certificate } from "./certificate.js";
 import { NoResponse } from "./errors.js";
 
 /** Marks a request that another node has passed on: it is answered, never passed on again. */
@@ -50,8 +50,8 @@ const OF_CONNECTION = [
 /** Where to, and how its certificate is judged. */
 export interface Target {
   readonly address: string;
-  /** Null: it listens without TLS. `name`: the one that clients know all nodes by; `certificate`: this node's own. */
-  readonly tls: { readonly name: string; readonly certificate: Buffer } | null;
+  /** This node's. Null: the nodes listen without TLS. */
+  readonly certificate: Certificate | null;
   /** Aborted when the node is declared down. */
   readonly signal: AbortSignal;
 }
@@ -59,11 +59,16 @@ export interface Target {
 /** No connection was made: nothing of the request was sent. */
 export class NotReached extends NoResponse {}
 
-function connected(passed: ClientRequest, address: string): Promise<void> {
-  return new Promise((resolve, reject) => {
-    passed.once("socket", (socket) => socket.once("connect", resolve));
-    passed.once("error", (error) => reject(new NotReached(`${address}: ${error.message}`)));
-  });
+async function connectTo({ address, certificate, signal }: Target): Promise<Socket> {
+  const [, host = "", port = ""] = /^\[?(.*?)\]?:(\d+)$/.exec(address) ?? [];
+  const socket = connect({ host, port: Number(port), noDelay: true });
+  try {
+    await once(socket, "connect", { signal });
+    return (await certificate?.secure(socket, host, signal)) ?? socket;
+  } catch (error) {
+    socket.destroy();
+    throw new NotReached(`${address}: ${(error as Error).message}`);
+  }
 }
 
 /**
@@ -74,7 +79,7 @@ function connected(passed: ClientRequest, address: string): Promise<void> {
 export async function forward(
   request: IncomingMessage,
   response: ServerResponse,
-  { address, tls, signal }: Target,
+  target: Target,
   from: { readonly node: string; readonly secret: string },
   origin: { readonly host: string | undefined; readonly ingress: Ingress },
 ): Promise<void> {
@@ -87,17 +92,14 @@ export async function forward(
   if (origin.host !== undefined) headers["host"] = origin.host;
   delete headers["x-forwarded-host"];
   if (request.headers["transfer-encoding"] !== undefined) headers["transfer-encoding"] = "chunked";
-  const [, host = "", port = ""] = /^\[?(.*?)\]?:(\d+)$/.exec(address) ?? [];
-  const to = { host, port, method: request.method, path: request.url, headers, agent: false, signal };
-  const passed =
-    tls === null
-      ? httpRequest(to)
-      : httpsRequest({ ...to, servername: tls.name, ca: [tls.certificate, ...rootCertificates] });
-  await connected(passed, address);
+  const { address, signal } = target;
+  const socket = await connectTo(target);
+  const { method, url: path } = request;
+  const passed = httpRequest({ createConnection: () => socket, method, path, headers, signal });
   if (request.headers.expect !== undefined) response.writeContinue();
   const responded = new Promise<IncomingMessage>((resolve, reject) => {
     passed.once("response", resolve);
-    passed.once("error", reject);
+    passed.on("error", reject);
   });
   const sent = pipeline(request, passed);
   sent.catch(() => undefined);

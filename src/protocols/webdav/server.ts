@@ -320,13 +320,19 @@ class WebDav {
   /** A dead host sends no reset, so only the cluster can tell that no response will come. */
   private async forward({ request, response, urls }: Exchange, address: string): Promise<void> {
     const { view, runtime } = this.server;
-    const tls = this.parts.certificate?.identity() ?? null;
+    const { certificate } = this.parts;
     const down = new AbortController();
     const stop = every(runtime.scheduler, TARGET_LOOK_MS, () => {
       if (!view.isServed(address)) down.abort();
     });
     const from = { node: view.node, secret: this.parts.forwarding?.secret ?? "-" };
-    await forward(request, response, { address, tls, signal: down.signal }, from, urls.origin).finally(stop);
+    await forward(
+      request,
+      response,
+      { address, certificate, signal: down.signal },
+      from,
+      urls.origin,
+    ).finally(stop);
   }
 
   /** `socket` is passed because Node.js sets `request.socket` to null when a pipeline destroys the request. */

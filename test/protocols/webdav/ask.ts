@@ -1,4 +1,5 @@
-import { request } from "node:http";
+import http from "node:http";
+import https from "node:https";
 import { PASSWORD } from "./dav-world.js";
 
 /** What a server said. */
@@ -22,12 +23,21 @@ export function ask(
   url: string,
   { user = "anna", password = PASSWORD, headers, body }: Ask = {},
 ): Promise<Response> {
-  const [, host = "", port = "", path = ""] = /^http:\/\/([^:/]+):(\d+)(.*)$/.exec(url) ?? [];
+  const [, host = "", port = "", path = ""] = /^https?:\/\/([^:/]+):(\d+)(.*)$/.exec(url) ?? [];
   const auth = user === "" ? {} : { auth: `${user}:${password}` };
   const length = body === undefined ? {} : { "content-length": String(Buffer.byteLength(body)) };
   return new Promise((resolve, reject) => {
-    const sent = request(
-      { host, port, path, method, headers: { ...length, ...headers }, agent: false, ...auth },
+    const sent = (url.startsWith("https:") ? https : http).request(
+      {
+        host,
+        port,
+        path,
+        method,
+        headers: { ...length, ...headers },
+        agent: false,
+        rejectUnauthorized: false,
+        ...auth,
+      },
       (response) => {
         const pieces: Buffer[] = [];
         response.on("data", (piece: Buffer) => pieces.push(piece));

@@ -21,6 +21,7 @@ import { createStateMachine, NEWEST_LEVEL } from "../../../src/state/index.js";
 import { LocalCoordinator } from "../../filenode/local-coordinator.js";
 import { memoryLog, memoryMeter } from "../../../src/testing/memory-runtime.js";
 import { TestLease } from "../../filenode/world.js";
+import { Certificate } from "../../../src/protocols/webdav/certificate.js";
 
 export const PASSWORD = "right";
 
@@ -45,6 +46,8 @@ export interface DavOptions
   readonly aclMode?: AclMode;
   /** Further shares, in directories of these names beside the first. Nobody may write to one that is called archive. */
   readonly otherShares?: readonly string[];
+  /** The files of a node that serves HTTPS. */
+  readonly tlsOf?: (node: string) => ConstructorParameters<typeof Certificate>[0];
   /** Stands between each node and the directory. */
   readonly storage?: (vfs: Vfs) => Vfs;
 }
@@ -191,6 +194,7 @@ export class DavWorld {
       ) => coordinator.watch(name, { onEvents: (events) => listen(events, 0), onResync: () => {} }),
       onResync: () => () => {},
     };
+    const tls = this.options.tlsOf?.(name);
     const protocol = webdavProtocol(
       {
         ...this.options,
@@ -199,7 +203,7 @@ export class DavWorld {
         users: this.users as Users,
         guard: new GuessGuard(this.runtime),
         view: clusterView(name, replica, realClock),
-        certificate: null,
+        certificate: tls ? new Certificate(tls, this.runtime) : null,
       },
       {
         listen: async (onConnection) => void listener.on("connection", onConnection),
@@ -207,7 +211,7 @@ export class DavWorld {
       },
     );
     await protocol.start();
-    const made = { name, url: `http://${address}`, lease, node, protocol, listener };
+    const made = { name, url: `${tls ? "https" : "http"}://${address}`, lease, node, protocol, listener };
     this.nodes.push(made);
     return made;
   }

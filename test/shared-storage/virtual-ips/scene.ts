@@ -90,6 +90,7 @@ export class Scene {
     for (const writer of this.writers) writer.longestMs = 0;
     const result = await change();
     await allWrite(this.writers);
+    for (const writer of this.writers) writer.assertWorks();
     return result;
   }
 
