@@ -61,7 +61,8 @@ export class AddressHolder {
     runtime.log.info({ address, to }, "handing a virtual IP over");
     this.handovers.set(address, "closing");
     await this.apply();
-    await Promise.all(protocols.map(async (protocol) => protocol.release?.(address)));
+    // WebDAV starts last, and goes first: it waits for whole requests, and the clients of the others are served meanwhile.
+    for (const protocol of protocols.toReversed()) await protocol.release?.(address);
     for (const socket of listeners.flatMap((listener) => listener.connectionsTo(address)))
       if (!socket.writableEnded && !socket.destroyed) socket.resetAndDestroy();
     this.handovers.set(address, "leaving");
