@@ -4,104 +4,26 @@
  */
 import type { Ingress } from "../access/exposure.js";
 import type { Identity } from "../auth/identity.js";
-import type { Trail } from "../runtime/audit.js";
-import type { OpenDirectory, StatOptions, Vfs, VfsStat } from "../vfs/api.js";
+import type { StatOptions, Vfs, VfsStat } from "../vfs/api.js";
 import { asPosix } from "../vfs/as-posix.js";
 import { rejectReservedAlias } from "../vfs/paths.js";
 import { copyOf } from "../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
-import type { v1 } from "../wire/index.js";
-import type { AuthSys, ShareRight } from "./api.js";
+import type { ShareRight } from "./api.js";
 import type { NodeCore } from "./core.js";
-import type { OwnedSession } from "./sessions/sessions.js";
 import { access } from "../wire/access.js";
-import { AclPermissions } from "./acls.js";
-import { FOR_PERMISSIONS, ModePermissions } from "./modes.js";
-import { entryOf, type Permissions } from "./permissions.js";
-import { NOBODY } from "../modes/rules.js";
-import { WRITES_DATA } from "../access/table.js";
+import { FOR_PERMISSIONS } from "./modes.js";
+import { entryOf } from "./permissions.js";
 import type { Lookup } from "./files/case-index.js";
-import { findingExpected, isElsewhere, type StatParent } from "./files/expected.js";
+import { findingExpected, type StatParent } from "./files/expected.js";
 import { type Find, findingExactly, type Followed, followLinks, parsePath } from "./files/lookup.js";
 import { blankDirectory, looksUpEachDirectory } from "./traversal.js";
 import { writeProtected } from "../vfs/previous-versions.js";
 import { limits } from "../wire/limits.js";
 import { isInSnapshot, isRoot, parentOf, streamsDirectory } from "../wire/paths.js";
 import { afterCreates } from "./files/new-entries.js";
-
-/** The right to a share that a call needs. */
-export type Use = "read" | "write";
-
-/** A call in flight, as far as this file needs it. */
-export interface Caller {
-  readonly session: OwnedSession;
-  /** What it has resolved. They are closed when it ends or begins to wait, so a handler cannot leak one. */
-  readonly directories: OpenDirectory[];
-  /** Present if the call is audited. */
-  readonly trail?: Trail | undefined;
-  /** The ids that the request's paths have to lead to. */
-  readonly expected?: v1.IExpectedFiles | null | undefined;
-  /** See `CallOrigin`. */
-  readonly authSys?: AuthSys | undefined;
-}
-
-/** How a request names a file. */
-export interface Named {
-  readonly share?: string | null | undefined;
-  readonly path?: string | null | undefined;
-  readonly ignoreCase?: boolean | null | undefined;
-}
-
-/** What a call wants of a file. */
-export interface Wanted {
-  readonly use: Use;
-  /** Access mask, if the file exists. */
-  readonly access: number;
-  /** Where `access` names none: the caller needs some right to the file. */
-  readonly needsAnyRight?: boolean;
-  /** What the call creates if the file does not exist. */
-  readonly creates?: "file" | "directory" | undefined;
-  /** It adds a name to the directory even if it replaces a file. */
-  readonly replaces?: boolean;
-  /** Access that the caller has to an existing file whatever its ACL says. */
-  readonly holds?: ((path: string) => Promise<number>) | undefined;
-  /** The path is the request's `targetPath`. */
-  readonly isTarget?: boolean;
-  /** The path may be the share's root. */
-  readonly allowsRoot?: boolean;
-  /** The path may name a stream. */
-  readonly allowsStream?: boolean;
-  /** The call only opens a handle, which may have write access even in a snapshot. */
-  readonly opens?: boolean;
-  /** It may be I/O on a file that an NFS client has open, and for which it has no fitting stateid. */
-  readonly isIo?: boolean;
-}
-
-/** A path that the caller may use as it wanted. */
-export interface Resolved {
-  readonly share: string;
-  /** As the client wrote it. */
-  readonly asked: string;
-  /** In the case that the share has. Of a file that does not exist: the last component as asked. */
-  readonly path: string;
-  /** Null: the parent directory has no such name. */
-  readonly stat: VfsStat | null;
-  /** See `Found.parentStat`. */
-  readonly parentStat?: VfsStat | undefined;
-  /** The symbolic link that the caller named, if this is its target. */
-  readonly link?: string | undefined;
-  /**
-   * The share, with the parent directory open: no walk is needed for it or its entries. Another node may rename that directory at
-   * any time. So read `core.revision` before resolving, and change nothing until the state has accepted an intent with it.
-   */
-  readonly vfs: Vfs;
-  /** Null on a share without ACLs and modes. */
-  readonly permissions: Permissions | null;
-  /** What the file's ACL or mode grants the caller; everything without these, and for a file that does not exist. */
-  readonly rights: number;
-  /** Closes the directory before the call ends. `vfs` walks from the root afterwards. */
-  close(): void;
-}
+import type { Caller, Named, Resolved, Use, Wanted } from "./resolution.js";
+import { authorizeFile, notUpgraded, orAnyRight, permissionsOn, searching } from "./authorize.js";
 
 type Beside = Pick<Resolved, "vfs"> & Partial<Pick<Resolved, "path" | "parentStat">>;
 
@@ -216,44 +138,6 @@ async function resolveFile(
   }
 }
 
-/** Finds only names whose directories the caller may search. `permissions` are those at the last name that was found. */
-function searching(
-  core: NodeCore,
-  caller: Caller,
-  { share, start }: Pick<NamedFile, "share" | "start">,
-  { isTarget }: Wanted,
-  unchecked: Find,
-): { readonly find: Find; readonly permissions: Permissions | null } {
-  const isTrusted = !!caller.authSys?.isTrusted;
-  // As with a descriptor, the way to the file was checked when the client got its filehandle.
-  const isByFilehandle = isTrusted && !isTarget && !!caller.expected?.fileId;
-  /** That a directory is missing is told only to those who may search the last one that exists. */
-  const checkAbove = async (path: string) => {
-    const { path: above, stat, parent } = await find(parentOf(path));
-    try {
-      if (stat?.directory && !stat.link)
-        await modesOn(core, caller, share, parent.vfs).checkSearch(above, start);
-    } finally {
-      parent.close();
-    }
-  };
-  const find: Find = async (path) => {
-    const found = await unchecked(path).catch(async (error: unknown) => {
-      if (!isTrusted && path !== "" && isElsewhere(error)) await checkAbove(path);
-      throw error;
-    });
-    // It is closed with the call if the check fails.
-    caller.directories.push(found.parent);
-    const modes = modesOn(core, caller, share, found.parent.vfs);
-    if (!isByFilehandle && path !== "")
-      await modes.checkSearch(parentOf(found.path), start, found.parentStat);
-    result.permissions = modes;
-    return found;
-  };
-  const result = { find, permissions: null as Permissions | null };
-  return result;
-}
-
 function isStat(wanted: Wanted): boolean {
   return wanted.access === access.readAttributes && wanted.use === "read" && !wanted.opens;
 }
@@ -352,93 +236,6 @@ async function resolveStream(
 function checkMayCreate(core: NodeCore, caller: Caller, share: string, path: string): void {
   checkShareRight(core, core.identityOf(caller.session), share, "write");
   if (isInSnapshot(path)) throw writeProtected(path);
-}
-
-function notUpgraded(share: string, what: string): HoldfastError {
-  return new HoldfastError(
-    ErrorCode.NOT_SUPPORTED,
-    `share ${share} has ${what}, which not every member supports yet`,
-    {
-      next: "upgrade all nodes",
-    },
-  );
-}
-
-/** The caller's permissions on a share. Throws NOT_SUPPORTED unless it has ACLs or modes, and all members can apply their commands. */
-export async function permissionsOn(
-  core: NodeCore,
-  caller: Caller,
-  { share, vfs }: Pick<Resolved, "share" | "vfs">,
-): Promise<Permissions> {
-  return core.aclMode(share) === "modes"
-    ? modesOn(core, caller, share, vfs)
-    : aclsOn(core, caller, { share, vfs });
-}
-
-function modesOn(core: NodeCore, { session, authSys }: Caller, share: string, vfs: Vfs): ModePermissions {
-  if (!core.has("modes")) throw notUpgraded(share, "modes");
-  return new ModePermissions(
-    authSys?.isTrusted ? authSys : (core.identityOf(session).posix ?? NOBODY),
-    vfs,
-    authSys,
-  );
-}
-
-export function aclsOn(
-  core: NodeCore,
-  caller: Caller,
-  { share, vfs }: Pick<Resolved, "share" | "vfs">,
-): AclPermissions {
-  if (core.aclMode(share) === "off" || core.aclMode(share) === "modes")
-    throw new HoldfastError(ErrorCode.NOT_SUPPORTED, `share ${share} has no ACLs`, {
-      next: "an operator can give it the setting acls: see docs/operating/permissions.md",
-    });
-  if (core.has("acls")) return new AclPermissions(core.identityOf(caller.session), vfs);
-  throw notUpgraded(share, "ACLs");
-}
-
-export function aclsIn(permissions: Permissions | null): AclPermissions | null {
-  return permissions instanceof AclPermissions ? permissions : null;
-}
-
-export function modesIn(permissions: Permissions | null): ModePermissions | null {
-  return permissions instanceof ModePermissions ? permissions : null;
-}
-
-/** Where permissions decide a create, an open or any other call by path (MS-FSA 2.1.5.1.2.1). Returns the caller's rights. */
-async function authorizeFile(
-  { authSys }: Caller,
-  permissions: Permissions,
-  path: string,
-  stat: VfsStat | null,
-  wanted: Wanted,
-): Promise<number> {
-  if (wanted.creates !== undefined && (stat === null || wanted.replaces))
-    await permissions.checkAdding({ path, directory: wanted.creates === "directory" });
-  if (stat === null) return access.all;
-  const entry = entryOf(path, stat);
-  // A descriptor keeps its access after a chmod, and an owner could undo that anyway.
-  const isOwnIo = wanted.isIo && authSys && (await modesIn(permissions)?.isOwnerOrRoot(entry));
-  return permissions.check(
-    entry,
-    wanted.needsAnyRight ? orAnyRight(wanted.access) : wanted.access,
-    isOwnIo ? access.readData | WRITES_DATA : await wanted.holds?.(path),
-  );
-}
-
-/** Servers ignore SYNCHRONIZE (MS-SMB2 2.2.13.1.1). */
-function orAnyRight(mask: number): number {
-  return mask & ~access.synchronize ? mask : access.maximumAllowed;
-}
-
-/** For reads that bypass the log: the file that was opened must be the one whose ACL was checked. */
-export function wasAuthorized({ permissions, stat }: Resolved, opened: VfsStat): boolean {
-  return permissions === null || stat?.fileId === opened.fileId;
-}
-
-/** Once no create of the file is pending: a new file has its name before it has its mode. */
-export async function checkStillReadable({ permissions, path }: Resolved, opened: VfsStat): Promise<void> {
-  await modesIn(permissions)?.check(entryOf(path, opened), access.readData);
 }
 
 export function closeDirectories({ directories }: Caller): void {

@@ -10,7 +10,7 @@ import type { VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
 import { fileInfo } from "../files/handles.js";
 import { idKey } from "../ids.js";
-import type { Resolved } from "../resolve.js";
+import type { Resolved } from "../resolution.js";
 import type { Call, Reply } from "./call.js";
 import { targetOf } from "./target.js";
 

@@ -4,7 +4,8 @@ import { access } from "../../wire/access.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { NodeCore } from "../core.js";
 import { atPath } from "../files/locate.js";
-import { type Caller, permissionsOn } from "../resolve.js";
+import { permissionsOn } from "../authorize.js";
+import type { Caller } from "../resolution.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 
 export function needAccess({ record, path, access: has }: OpenHandle, name: HandleCall): void {

@@ -15,7 +15,7 @@ import { blockAllWrites, withWriteBarrier, stillWanted, untilBarrierLifted } fro
 import { access } from "../../wire/access.js";
 import { sameBytes } from "../../wire/same-bytes.js";
 import { atPath } from "../files/locate.js";
-import { permissionsOn } from "../resolve.js";
+import { permissionsOn } from "../authorize.js";
 
 /** Reads; beyond end of file the result is empty, which is no error. */
 export function readCall(core: NodeCore, call: Call, request: v1.IReadRequest): Promise<Reply> {

@@ -7,7 +7,8 @@ import { fileOfStream } from "../../wire/paths.js";
 import type { NodeCore } from "../core.js";
 import { mustLocate } from "../files/locate.js";
 import { entryOf } from "../permissions.js";
-import { type Caller, modesIn, permissionsOn, type Resolved } from "../resolve.js";
+import { modesIn, permissionsOn } from "../authorize.js";
+import type { Caller, Resolved } from "../resolution.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { labelsIn } from "./posix-change.js";
 

@@ -8,7 +8,7 @@ import { KEPT_ATTRIBUTES } from "../../wire/attributes.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { isInSnapshot } from "../../wire/paths.js";
-import type { Resolved, Wanted } from "../resolve.js";
+import type { Resolved, Wanted } from "../resolution.js";
 import { isSpecial } from "../../vfs/special-files.js";
 import type { NodeCore } from "../core.js";
 import { type Call, needFeature } from "./call.js";

@@ -2,7 +2,7 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
-import type { Caller } from "../resolve.js";
+import type { Caller } from "../resolution.js";
 import { needFeature } from "./call.js";
 import type { PosixLabels } from "../../vfs/api.js";
 

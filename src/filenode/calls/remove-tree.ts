@@ -4,7 +4,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Vfs, VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
-import type { Caller, Resolved } from "../resolve.js";
+import type { Caller, Resolved } from "../resolution.js";
 import { unindex } from "../files/directory-index.js";
 import { goneName } from "../effects/sweep.js";
 import { ensureEffectsDirectory } from "../../vfs/names.js";

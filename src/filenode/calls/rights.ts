@@ -4,7 +4,8 @@ import { copyOf } from "../../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
-import { checkShareRight, type Use } from "../resolve.js";
+import type { Use } from "../resolution.js";
+import { checkShareRight } from "../resolve.js";
 import type { Call } from "./call.js";
 import { targetOf } from "./target.js";
 

@@ -13,7 +13,7 @@ import { type Call, handleOf, needFeature, needPosix, onHandle, position, type R
 import { effectCall } from "./effect.js";
 import { asWrite } from "./io.js";
 import { locate } from "../files/locate.js";
-import type { Resolved } from "../resolve.js";
+import type { Resolved } from "../resolution.js";
 import { replacesContent } from "./open-request.js";
 
 /** Sets or clears the sparse attribute. It allocates and frees nothing. */

@@ -1,7 +1,7 @@
 import { stagedName, statIfThere } from "../../vfs/names.js";
 import type { NodeCore } from "../core.js";
 import { counterparts, type Workspace, workspaceAt, workspacesOf } from "../effects/workspace.js";
-import type { Caller, Resolved } from "../resolve.js";
+import type { Caller, Resolved } from "../resolution.js";
 
 /** For the audit log: the names of the files that were staged for a new directory, at this node or before a failover. */
 export async function stagedFiles(

@@ -10,7 +10,7 @@ import type { NodeCore } from "../core.js";
 import { outcomeClassOf, outcomeOpen } from "../effects/outcome.js";
 import { dropHandle, keepDescriptor, takeHandle } from "../files/handles.js";
 import { idKey } from "../ids.js";
-import type { Resolved } from "../resolve.js";
+import type { Resolved } from "../resolution.js";
 import type { OpenHandle, OwnedSession } from "../sessions/sessions.js";
 import type { DelegatedOpen, Delegation } from "./handle-state.js";
 import { unsentUse } from "./policy.js";

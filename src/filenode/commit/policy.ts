@@ -10,7 +10,7 @@ import { asksWriteThrough } from "../../wire/open-mode.js";
 import { fileOfStream, isInSnapshot, parentOf } from "../../wire/paths.js";
 import type { NodeCore } from "../core.js";
 import { idKey } from "../ids.js";
-import type { Resolved } from "../resolve.js";
+import type { Resolved } from "../resolution.js";
 import type { OpenHandle, OwnedSession } from "../sessions/sessions.js";
 
 /**
