@@ -12,7 +12,7 @@ const { version } = JSON.parse(readFileSync(new URL("../package.json", import.me
 const program = buildProgram();
 const help = program.createHelp();
 
-const GLOBALS = `Every command accepts these options, and its entry says which of them have an effect. The connection options are ${CONNECTION.join(", ")}.`;
+const GLOBALS = `Every command accepts these options, but not all have an effect on it. The connection options are ${CONNECTION.join(", ")}.`;
 const NOTATION = "In a usage line, <name> is required, [name] is optional, and ... may be repeated.";
 
 /** The watchdog takes one argument and has no help of its own. */
@@ -26,6 +26,8 @@ const WATCHDOG = {
     "The directory is the node's data directory. The watchdog runs beside the node, as the same user. With it, a failover after a crash does not wait for the node's lease to expire. holdfast install runs it as holdfast-companion.service.",
     "Exit codes: 2 usage, 73 data directory not writable.",
   ],
+  isGroup: false,
+  globals: [],
   below: [],
 };
 
@@ -47,17 +49,17 @@ function entryOf(command, parent = "holdfast") {
   const globals = help.visibleGlobalOptions(command).map((option) => option.long);
   const others = globals.filter((flag) => !CONNECTION.includes(flag));
   const effective = others.length < globals.length ? ["the connection options", ...others] : others;
+  // A command that only groups others has no effect of its own.
+  const isGroup = below.length > 0 && own.length === 0;
   return {
     name,
     usage: help.commandUsage(command),
     does: command.description(),
     options: optionsOf(command),
     examples: own,
-    notes: [
-      ...paragraphs(notesOf(command)),
-      // A command that only groups others has no effect of its own.
-      ...(own.length > 0 && effective.length > 0 ? [`Global options: ${effective.join(", ")}.`] : []),
-    ],
+    notes: paragraphs(notesOf(command)),
+    isGroup,
+    globals: isGroup ? [] : effective,
     below: below.flatMap((each) => [each, ...each.below]),
   };
 }
@@ -79,28 +81,61 @@ const text = (plain) =>
 const table = (head, rows) =>
   [head, head.map(() => "---"), ...rows].map((row) => `| ${row.join(" | ")} |`).join("\n");
 
-const optionTable = (options) =>
-  table(
-    ["option", "meaning"],
-    options.map(([term, says]) => [`\`${term.replaceAll("|", "\\|")}\``, text(says)]),
-  );
+const optionRow = ([term, says]) => [`\`${term.replaceAll("|", "\\|")}\``, text(says)];
+const optionTable = (options) => table(["option", "meaning"], options.map(optionRow));
+const shortName = ({ name }) => name.replace(/^holdfast /, "");
+/** A command and its subcommands, without those that only group others. */
+const runnable = (entry) => [entry, ...entry.below].filter((each) => !each.isGroup);
 
-function section({ name, usage, does, options, examples, notes }, heading) {
-  return [
-    `${heading} ${name}`,
-    `${text(does)}.`,
-    `Usage: \`${usage}\``,
-    ...(options.length > 0 ? [optionTable(options)] : []),
-    ...notes.map(text),
-    ...(examples.length > 0 ? [["```sh", ...examples, "```"].join("\n")] : []),
+/** Each option stands once, with the subcommands that take it. */
+function sharedOptionTable(entries) {
+  const rows = new Map();
+  for (const { name, options } of entries)
+    for (const option of options) {
+      const key = option.join("\n");
+      if (!rows.has(key)) rows.set(key, { option, names: [] });
+      rows.get(key).names.push(name.split(" ").at(-1));
+    }
+  return table(
+    ["option", "meaning", "for"],
+    [...rows.values()].map(({ option, names }) => [...optionRow(option), names.join(", ")]),
+  );
+}
+
+/** The commands on which a global option has an effect. A command's name stands for all its subcommands. */
+function affectedBy(option) {
+  return commands.flatMap((entry) => {
+    const affected = runnable(entry).filter(({ globals }) => globals.includes(option));
+    return (affected.length === runnable(entry).length ? [entry] : affected).map(shortName);
+  });
+}
+
+/** Leaves out what only repeats the command's name, and a subcommand's examples that only fill in its usage line. */
+function section(entry) {
+  const all = runnable(entry);
+  const usageOf = ({ usage }) => usage.replace(" [options]", "");
+  const item = (each) => `- \`${usageOf(each)}\`: ${text([`${each.does}.`, ...each.notes].join(" "))}`;
+  const hasSubcommands = entry.below.length > 0;
+  const examples = [
+    ...entry.examples.filter((line) => line !== entry.name),
+    ...entry.below.flatMap((each) => each.examples.filter((line) => line.includes(" -"))),
   ];
+  const blocks = [`## ${entry.name}`, `${text(entry.does)}.`];
+  if (hasSubcommands) blocks.push(entry.below.map(item).join("\n"));
+  else if (usageOf(entry) !== entry.name) blocks.push(`Usage: \`${usageOf(entry)}\``);
+  if (all.some(({ options }) => options.length > 0))
+    blocks.push(hasSubcommands ? sharedOptionTable(all) : optionTable(entry.options));
+  blocks.push(...entry.notes.map(text));
+  if (examples.length > 0) blocks.push(["```sh", ...examples, "```"].join("\n"));
+  return blocks;
 }
 
 function markdown() {
-  const link = (entry) => `[${entry.name.replace(/^holdfast /, "")}](#${pageName(entry)})`;
+  const link = (entry) => `[${shortName(entry)}](#${pageName(entry)})`;
+  const globals = [...new Set(commands.flatMap(runnable).flatMap((each) => each.globals))];
   const blocks = [
     "# Commands",
-    "`holdfast COMMAND --help` prints the same. This page is made from the program: `scripts/command-reference.mjs`.",
+    "`holdfast COMMAND --help` prints the same, with more examples. This page is made from the program: `scripts/command-reference.mjs`.",
     table(
       ["group", "commands"],
       [...groups, ["Other programs", [WATCHDOG]]].map(([group, all]) => [group, all.map(link).join(", ")]),
@@ -109,12 +144,13 @@ function markdown() {
     "## Global options",
     text(GLOBALS),
     optionTable(optionsOf(program)),
+    table(
+      ["option", "has an effect on"],
+      globals.map((option) => [text(option), affectedBy(option).join(", ")]),
+    ),
     "## Exit codes",
     table(["code", "meaning"], exitCodes()),
-    ...[...commands, WATCHDOG].flatMap((entry) => [
-      ...section(entry, "##"),
-      ...entry.below.flatMap((each) => section(each, "###")),
-    ]),
+    ...[...commands, WATCHDOG].flatMap(section),
   ];
   return `${blocks.join("\n\n")}\n`;
 }
@@ -156,16 +192,18 @@ function manualPage(name, does, parts, section = 1) {
 }
 
 function commandPage(entry) {
-  const subcommand = ({ usage, does, options, notes, examples }) => [
-    `.SS "${roff(usage)}"`,
-    ...prose([`${does}.`, ...notes]),
-    ...items(options),
-    ...(examples.length > 0 ? [".PP", "Examples:", ...commandLines(examples)] : []),
+  const description = ({ does, notes, globals }) =>
+    prose([`${does}.`, ...notes, ...(globals.length > 0 ? [`Global options: ${globals.join(", ")}.`] : [])]);
+  const subcommand = (each) => [
+    `.SS "${roff(each.usage)}"`,
+    ...description(each),
+    ...items(each.options),
+    ...(each.examples.length > 0 ? [".PP", "Examples:", ...commandLines(each.examples)] : []),
   ];
   const common = entry === WATCHDOG ? "" : " for the global options and the exit codes";
   return manualPage(pageName(entry), entry.does, [
     ...part("SYNOPSIS", [bold(entry.usage)]),
-    ...part("DESCRIPTION", prose([`${entry.does}.`, ...entry.notes])),
+    ...part("DESCRIPTION", description(entry)),
     ...part("OPTIONS", items(entry.options)),
     ...part("COMMANDS", entry.below.flatMap(subcommand)),
     ...part("EXAMPLES", commandLines(entry.examples)),
