@@ -71,10 +71,14 @@ export const PAGES = {
             ],
             [
               "`users`, `writers`, `networks`",
-              "A list, or one text as `holdfast shares list` prints it: `user:anna user:ben`, `all`, `none`.",
+              "A list, or one text as `holdfast shares list` prints it: `user:anna user:ben`, `all`, `none`. In `users` and `writers`, `nfs:sys` stands for all clients of exports without an account.",
             ],
             [
-              "an NFS export",
+              "an NFS export without an account",
+              "`{ from: 192.0.2.0/24, squash: none }`, or `192.0.2.0/24(rw,no_root_squash)` with [the options of exports(5)](../operating/shares.md#export-a-share-over-nfs). The share needs `modes`.",
+            ],
+            [
+              "an NFS export as one account",
               "`{ from: 192.0.2.0/24, as: user:anna }`, or `192.0.2.0/24=anna`. Read-only: `192.0.2.0/24(ro)=anna`.",
             ],
           ],
