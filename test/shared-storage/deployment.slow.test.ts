@@ -46,9 +46,8 @@ describe("the deployment page, from the Debian package on CephFS", function () {
     assert.ok(writer);
     await writer.progress();
     const { acknowledged } = writer;
-    // The writer goes on, and ceph-fuse may garble a read that is not direct (docs/operating/storage.md).
     const read = `dd if=/srv/holdfast/demo/${writer.name} iflag=direct bs=1M status=none`;
-    const stored = await must(hosts[0] as Host, read);
+    const stored = await writer.whilePaused(() => must(hosts[0] as Host, read));
     assert.equal(stored.slice(0, acknowledged.length), acknowledged);
   }
 
