@@ -28,6 +28,8 @@ import { bin, ended, freePorts, TestCluster, until } from "./cluster.js";
 
 const CHROMIUM = process.env["CHROMIUM"] ?? "/usr/bin/chromium";
 const WITHIN_MS = 60_000;
+/** The browser loads the machine, and smbclient's open file would end with its node's lease. */
+const LONG_LEASE = { leaseMs: 10_000 };
 const PASSWORD = "correct horse";
 /** Markup and shell syntax, as far as a share's name may have them. */
 const SHARE = "R&D's $(plans) &amp";
@@ -127,7 +129,14 @@ describe("the console's pages for administrators", function () {
       const mount = join(cluster.folder, `mount-${node.name}`);
       symlinkSync(cluster.share, mount);
       const users = join(cluster.folder, USERS_FILE);
-      const config = localConfig({ ...node, console, smb, dav }, cluster.nodes, mount, {}, users, "demo");
+      const config = localConfig(
+        { ...node, console, smb, dav },
+        cluster.nodes,
+        mount,
+        LONG_LEASE,
+        users,
+        "demo",
+      );
       // All nodes have this address, as hosts do when VRRP is blocked.
       const virtualIp = "virtualIp: 127.0.0.1\n";
       const more = [
@@ -503,7 +512,8 @@ describe("a share's whole life in the console of up --nfs", function () {
   const untilHealthy = (share: string) => row(share).getByText("healthy").waitFor();
   const mount = async () => {
     await nfs?.disconnect();
-    nfs = new NfsTalker(() => overTcp(base + NFS_OFFSET), "host", (nfs?.boot ?? 0) + 1);
+    const dial = () => until("NFS accepts a connection", WITHIN_MS, () => overTcp(base + NFS_OFFSET));
+    nfs = new NfsTalker(dial, "host", (nfs?.boot ?? 0) + 1);
     return nfs.mount("plans");
   };
 

@@ -15,6 +15,8 @@ import { bash } from "./client.js";
 import { Writer } from "./writer.js";
 
 const WITHIN_MS = 360_000;
+/** Each request costs the guest time that its node needs. */
+const POLL_MS = 500;
 const OPTIONS = {
   cwd: "/root",
   timeoutMs: WITHIN_MS,
@@ -44,8 +46,7 @@ describe("the Debian package and its units under systemd", function () {
   const property = (name: string, unit = "holdfast") =>
     sh(`systemctl show --value --property=${name} ${unit}`);
   const readyz = async () => {
-    // Each request costs the guest time that its node needs.
-    await sleep(500);
+    await sleep(POLL_MS);
     const response = await fetch(`http://${guest.host.address}:7501/readyz?verbose`);
     return { ok: response.ok, text: await response.text() };
   };
@@ -149,7 +150,7 @@ describe("the Debian package and its units under systemd", function () {
     await writer.progress();
     const watchdog = await property("MainPID", "holdfast-companion");
     await sh(`kill -KILL ${await property("MainPID")}`);
-    await until("systemd restarts it", WITHIN_MS, async () => (await property("NRestarts")) === "1");
+    await until("systemd restarts it", WITHIN_MS, async () => (await property("NRestarts")) === "1", POLL_MS);
     await ready();
     assert.equal(await dav(""), "first");
     assert.equal(await property("MainPID", "holdfast-companion"), watchdog);

@@ -69,8 +69,8 @@ describe("a share with modes, beside Linux itself", function () {
         modes: true,
         nfs: [{ from: "10.77.0.0/24", squash: "none" }],
       })),
-      // A loaded machine must not cost a node its lease.
-      config: () => ({ options: { leaseMs: 8_000 } }),
+      // A loaded machine must not cost a node its lease, nor a host the virtual IP.
+      config: () => ({ options: { leaseMs: 8_000, tickMs: 50, readyTimeoutMs: 5_000 } }),
       async prepare(lab) {
         giveIds(lab);
         planted = await tableOf(lab.nodes[0].host, "plant", `${SEED}`, join(lab.mountPoint, "old"));
