@@ -13,32 +13,19 @@ import { SOAK } from "../../soak.js";
 import type * as Worlds from "../world.js";
 import { quiet, TestClient, type TestNode, World } from "../world.js";
 import { FileJournal } from "./journal.js";
-import { type Held, KEPT, type Scenario, scenarios, type Tree, withoutEffect } from "./scenarios.js";
+import { type Begun, play } from "./play.js";
+import { KEPT, type Scenario, scenarios, type Tree, withoutEffect } from "./scenarios.js";
 
 const OWNER = join(dirname(fileURLToPath(import.meta.url)), "owner.js");
-
-interface Begun {
-  readonly session: number;
-  readonly token: string;
-  readonly held: Held;
-  readonly request: v1.IRequestId;
-}
-
-interface Ended {
-  readonly points: readonly string[];
-  readonly answer: unknown;
-  readonly error?: string;
-}
 
 /** Runs the owner to its end or its death; answers what it said. */
 function runOwner(
   directory: string,
   scenario: number,
-  mode: "run" | "trace",
   crashAt: string,
-): Promise<{ begun: Begun; ended: Ended | null; signal: string | null }> {
+): Promise<{ begun: Begun; signal: string | null }> {
   return new Promise((resolve, reject) => {
-    const child = spawn(process.execPath, [OWNER, directory, String(scenario), mode], {
+    const child = spawn(process.execPath, [OWNER, directory, String(scenario)], {
       env: { ...process.env, HOLDFAST_CRASH_AT: crashAt },
       stdio: ["ignore", "pipe", "pipe"],
     });
@@ -51,8 +38,7 @@ function runOwner(
       const lines = out.split("\n").filter((line) => line !== "");
       if (lines[0] === undefined)
         return reject(new Error(`the owner said nothing (${code ?? signal}): ${err}`));
-      const ended = lines[1] === undefined ? null : (JSON.parse(lines[1]) as Ended);
-      resolve({ begun: JSON.parse(lines[0]) as Begun, ended, signal });
+      resolve({ begun: JSON.parse(lines[0]) as Begun, signal });
     });
   });
 }
@@ -175,11 +161,11 @@ describe("an owner that dies at any step of any operation", function () {
     if (only !== undefined && !scenario.name.includes(only)) continue;
     it(`${scenario.name}: done exactly once, whatever the point`, async () => {
       const traced = await withDirectory(scenario, async (directory) => {
-        const { ended } = await runOwner(directory, number, "trace", "");
-        assert.equal(ended?.error, undefined);
-        assert.deepEqual(ended?.answer, scenario.answered, "undisturbed");
+        const ended = await play(directory, scenario);
+        assert.equal(ended.error, undefined);
+        assert.deepEqual(ended.answer, scenario.answered, "undisturbed");
         assert.deepEqual(await readTree(join(directory, "share")), scenario.after, "undisturbed");
-        return ended?.points ?? [];
+        return ended.points;
       });
       const all = [...new Set(traced)];
       // Each kill costs a process. CI kills at each point once, and each operation at one more.
@@ -190,7 +176,7 @@ describe("an owner that dies at any step of any operation", function () {
       passed.set(scenario.name, points.length);
       for (const point of points) {
         await withDirectory(scenario, async (directory) => {
-          const { begun, signal } = await runOwner(directory, number, "run", point);
+          const { begun, signal } = await runOwner(directory, number, point);
           assert.equal(signal, "SIGKILL", `${point} did not kill`);
           assert.deepEqual(
             await takeOver(directory, scenario, begun),
@@ -203,11 +189,11 @@ describe("an owner that dies at any step of any operation", function () {
     });
   }
 
-  for (const [at, scenario] of withoutEffect.entries()) {
+  for (const scenario of withoutEffect) {
     it(`${scenario.name}: answered without a step at which its owner could die`, async () => {
       await withDirectory(scenario, async (directory) => {
-        const { ended } = await runOwner(directory, scenarios.length + at, "trace", "");
-        assert.deepEqual(ended?.points, []);
+        const ended = await play(directory, scenario);
+        assert.deepEqual(ended.points, []);
         assert.deepEqual(ended.answer, scenario.answered);
         assert.deepEqual(await readTree(join(directory, "share")), scenario.after);
       });
@@ -232,7 +218,7 @@ describe("an owner that dies at any step of any operation", function () {
     assert.ok(scenario);
     const wrong = await planted<typeof Worlds>("skipResolution", import.meta.resolve("../world.js"));
     await withDirectory(scenario, async (directory) => {
-      const { begun } = await runOwner(directory, number, "run", "supersede.temp");
+      const { begun } = await runOwner(directory, number, "supersede.temp");
       await assert.rejects(takeOver(directory, scenario, begun, wrong.World));
     });
   });
