@@ -15,3 +15,9 @@ export function itInSoak(title: string, test: () => Promise<unknown>): void {
   if (SOAK) it(title, test);
   else it(`${title} (soak only)`);
 }
+
+/** The same for a suite. The other tiers do not run its hooks either, and so start no lab for it. */
+export function describeInSoak(title: string, suite: (this: Mocha.Suite) => void): void {
+  if (SOAK) describe(title, suite);
+  else it(`${title} (soak only)`);
+}

@@ -17,6 +17,7 @@ import { CHECKOUT } from "../lab/network.js";
 import type { LabNode } from "../lab/node.js";
 import { WITHIN_MS } from "../lab/processes.js";
 import { TcpSmbClient } from "../lab/smb.js";
+import { SOAK } from "../soak.js";
 import { until } from "../until.js";
 import { logInWithKerberosSecond } from "./spnego-client.js";
 
@@ -293,7 +294,9 @@ describe("a cluster in an Active Directory domain", function () {
   });
 
   it("passes smbtorture's tests of expiry, renewal and binding", async () => {
-    const names = ["expire1s", "expire1e", "expire2s", "expire2e", "expire_disconnect", "reauth1", "bind1"];
+    // Each waits for a ticket to expire. CI runs one test signed, and the other encrypted.
+    const expiring = ["expire1s", "expire2e", ...(SOAK ? ["expire1e", "expire2s"] : [])];
+    const names = [...expiring, "expire_disconnect", "reauth1", "bind1"];
     const user = [
       "--use-kerberos=required",
       "-U",

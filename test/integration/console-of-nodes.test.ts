@@ -8,6 +8,7 @@ import { makeContext } from "../../src/cli/context.js";
 import { demoPassword, USERS_FILE } from "../../src/cli/demo-user.js";
 import { localConfig } from "../../src/cli/local-cluster.js";
 import { connect, type Handle, type Session } from "../../src/client/index.js";
+import { itInSoak } from "../soak.js";
 import { freePorts, TestCluster, until } from "./cluster.js";
 import { SLOW_BYTES_A_SECOND, UNLIMITED, untilUploading, uploadSpeed } from "./uploads.js";
 
@@ -236,92 +237,95 @@ describe("a node's console", function () {
       await page.getByRole("searchbox").fill("GPJ.exe");
       await page.getByText("<202e>gpj.exe").waitFor();
       await until("one row", WITHIN_MS, async () => (await page.locator("tbody tr").count()) === 1);
+      await page.getByRole("searchbox").fill("");
+      await page.goto(`${addresses[0]}/#cluster`);
       await Promise.all(handles.map((handle) => handle.close()));
     });
 
-    it("stays still, usable and small with thousands of open files, while hundreds are opened and closed each second", async () => {
-      await page.goto(`${addresses[0]}/#cluster`);
-      const nodes = cluster.endpoints.split(",");
-      const holder = await connect({ nodes, clientName: "holder" });
-      const openSome = (i: number) =>
-        holder.open(`demo:/busy-${i % BUSY}.txt`, { disposition: "open", access: "read" });
-      for (let i = 0; i < BUSY; i++) writeFileSync(join(cluster.share, `busy-${i}.txt`), "");
-      const openUntil = Date.now() + OPENING_MS;
-      let open = 0;
-      const opening = async () => {
-        while (open < OPEN_MANY && Date.now() < openUntil) await openSome(open++);
-      };
-      await Promise.all(Array.from({ length: 1_000 }, opening));
-      const kept = await session.open("demo:/kept.txt", { disposition: "open-if" });
+    itInSoak(
+      "stays still, usable and small with thousands of open files, while hundreds are opened and closed each second",
+      async () => {
+        const nodes = cluster.endpoints.split(",");
+        const holder = await connect({ nodes, clientName: "holder" });
+        const openSome = (i: number) =>
+          holder.open(`demo:/busy-${i % BUSY}.txt`, { disposition: "open", access: "read" });
+        for (let i = 0; i < BUSY; i++) writeFileSync(join(cluster.share, `busy-${i}.txt`), "");
+        const openUntil = Date.now() + OPENING_MS;
+        let open = 0;
+        const opening = async () => {
+          while (open < OPEN_MANY && Date.now() < openUntil) await openSome(open++);
+        };
+        await Promise.all(Array.from({ length: 1_000 }, opening));
+        const kept = await session.open("demo:/kept.txt", { disposition: "open-if" });
 
-      await page.goto(`${addresses[0]}/#open`);
-      await page.getByRole("searchbox").fill("");
-      const row = page.locator("tbody tr", { hasText: "kept.txt" });
-      const button = row.getByRole("button", { name: "Close…" });
-      await button.waitFor();
-      const place = await placeOf(button);
-      const tools = await page.context().newCDPSession(page);
-      await tools.send("Performance.enable", { timeDomain: "threadTicks" });
-      const measured = async () => {
-        await tools.send("HeapProfiler.collectGarbage");
-        const { metrics } = await tools.send("Performance.getMetrics");
-        return Object.fromEntries(metrics.map(({ name, value }) => [name, value]));
-      };
-      const before = await measured();
-      await page.evaluate(COUNT_MESSAGES);
-      await page.evaluate(COUNT_MOVES);
-      const began = Date.now();
-      let changes = 0;
-      const busy = async (_: unknown, i: number) => {
-        while (changes < CHANGES || Date.now() - began < (1000 * CHANGES) / CHANGES_A_SECOND) {
-          const handle = await openSome(i);
-          await handle.close();
-          changes += 2;
-          // No faster than is asked for.
-          const aheadMs = (1000 * changes) / CHANGES_A_SECOND - (Date.now() - began);
-          if (aheadMs > 0) await new Promise((resolve) => setTimeout(resolve, aheadMs));
-        }
-      };
-      await Promise.all(Array.from({ length: 100 }, busy));
-      await page.waitForFunction("globalThis.messages.length > 1");
-      const seconds = (Date.now() - began) / 1000;
-      const messages = await page.evaluate<number[]>("globalThis.messages");
-      const after = await measured();
-      const grown = (name: string) => (after[name] ?? 0) - (before[name] ?? 0);
-      const work = grown("TaskDuration") / seconds;
-      console.log(
-        `      (${open} open files, ${Math.round(changes / seconds)} changes a second: ${(1000 * work).toFixed(0)} ms of work a second)`,
-      );
-      const told = `${messages.length} messages for ${changes} changes`;
-      assert.ok(messages.length * CHANGES_A_MESSAGE <= changes, told);
-      assert.ok(Math.max(...messages) < MESSAGE_BYTES_MAX, `a message of ${Math.max(...messages)} bytes`);
-      assert.ok(grown("JSHeapUsedSize") < PAGE_BYTES_MAX, `${grown("JSHeapUsedSize")} bytes more`);
-      // Another word may have come between the counts.
-      const words = messages.length + 2;
-      assert.ok(
-        grown("LayoutCount") <= words * LAYOUTS_A_MESSAGE,
-        `${grown("LayoutCount")} layouts, ${told}`,
-      );
-      const drawn = await page.evaluate<number>("globalThis.drawn");
-      assert.ok(drawn <= words * ROWS_A_PAGE, `${drawn} rows drawn, ${told}`);
-      assert.equal(await page.evaluate("globalThis.moves"), 0);
-      assert.deepEqual(await placeOf(button), place);
+        await page.goto(`${addresses[0]}/#open`);
+        const row = page.locator("tbody tr", { hasText: "kept.txt" });
+        const button = row.getByRole("button", { name: "Close…" });
+        await button.waitFor();
+        const place = await placeOf(button);
+        const tools = await page.context().newCDPSession(page);
+        await tools.send("Performance.enable", { timeDomain: "threadTicks" });
+        const measured = async () => {
+          await tools.send("HeapProfiler.collectGarbage");
+          const { metrics } = await tools.send("Performance.getMetrics");
+          return Object.fromEntries(metrics.map(({ name, value }) => [name, value]));
+        };
+        const before = await measured();
+        await page.evaluate(COUNT_MESSAGES);
+        await page.evaluate(COUNT_MOVES);
+        const began = Date.now();
+        let changes = 0;
+        const busy = async (_: unknown, i: number) => {
+          while (changes < CHANGES || Date.now() - began < (1000 * CHANGES) / CHANGES_A_SECOND) {
+            const handle = await openSome(i);
+            await handle.close();
+            changes += 2;
+            // No faster than is asked for.
+            const aheadMs = (1000 * changes) / CHANGES_A_SECOND - (Date.now() - began);
+            if (aheadMs > 0) await new Promise((resolve) => setTimeout(resolve, aheadMs));
+          }
+        };
+        await Promise.all(Array.from({ length: 100 }, busy));
+        await page.waitForFunction("globalThis.messages.length > 1");
+        const seconds = (Date.now() - began) / 1000;
+        const messages = await page.evaluate<number[]>("globalThis.messages");
+        const after = await measured();
+        const grown = (name: string) => (after[name] ?? 0) - (before[name] ?? 0);
+        const work = grown("TaskDuration") / seconds;
+        console.log(
+          `      (${open} open files, ${Math.round(changes / seconds)} changes a second: ${(1000 * work).toFixed(0)} ms of work a second)`,
+        );
+        const told = `${messages.length} messages for ${changes} changes`;
+        assert.ok(messages.length * CHANGES_A_MESSAGE <= changes, told);
+        assert.ok(Math.max(...messages) < MESSAGE_BYTES_MAX, `a message of ${Math.max(...messages)} bytes`);
+        assert.ok(grown("JSHeapUsedSize") < PAGE_BYTES_MAX, `${grown("JSHeapUsedSize")} bytes more`);
+        // Another word may have come between the counts.
+        const words = messages.length + 2;
+        assert.ok(
+          grown("LayoutCount") <= words * LAYOUTS_A_MESSAGE,
+          `${grown("LayoutCount")} layouts, ${told}`,
+        );
+        const drawn = await page.evaluate<number>("globalThis.drawn");
+        assert.ok(drawn <= words * ROWS_A_PAGE, `${drawn} rows drawn, ${told}`);
+        assert.equal(await page.evaluate("globalThis.moves"), 0);
+        assert.deepEqual(await placeOf(button), place);
 
-      const newest = await session.open("demo:/newest.txt", { disposition: "open-if" });
-      await page.getByRole("button", { name: "Show 1 newer" }).click();
-      await page.locator("tbody tr", { hasText: "newest.txt" }).waitFor();
-      await button.click();
-      await page.getByRole("button", { name: "Close the file" }).click();
-      await row.waitFor({ state: "detached" });
-      await kept.close().catch(() => undefined);
-      await newest.close();
-      await holder.close();
-      // So many close in batches, and would move the list under the next test.
-      await until("the holder's files are closed", 2 * WITHIN_MS, async () => {
-        const { sessions } = await askAny({ endpoints: nodes, timeoutMs: WITHIN_MS }, "ListSessions", {});
-        return !sessions?.some(({ clientName }) => clientName === "holder");
-      });
-    });
+        const newest = await session.open("demo:/newest.txt", { disposition: "open-if" });
+        await page.getByRole("button", { name: "Show 1 newer" }).click();
+        await page.locator("tbody tr", { hasText: "newest.txt" }).waitFor();
+        await button.click();
+        await page.getByRole("button", { name: "Close the file" }).click();
+        await row.waitFor({ state: "detached" });
+        await kept.close().catch(() => undefined);
+        await newest.close();
+        await holder.close();
+        // So many close in batches, and would move the list under the next test.
+        await until("the holder's files are closed", 2 * WITHIN_MS, async () => {
+          const { sessions } = await askAny({ endpoints: nodes, timeoutMs: WITHIN_MS }, "ListSessions", {});
+          return !sessions?.some(({ clientName }) => clientName === "holder");
+        });
+      },
+    );
 
     it("goes on at another node when its own dies: at the same place, with the same question open", async () => {
       const handles: Handle[] = [];

@@ -4,6 +4,7 @@ import { createHash, randomBytes } from "node:crypto";
 import { createReadStream } from "node:fs";
 import { join } from "node:path";
 import type { Readable, Writable } from "node:stream";
+import { itInSoak, repeats } from "../soak.js";
 import { bin, ended, TestCluster, until } from "./cluster.js";
 
 const MEBIBYTE = 1024 * 1024;
@@ -136,7 +137,8 @@ describe("put and get of 200 MB while nodes die", function () {
     ["put", put],
     ["get", get],
   ] as const) {
-    it(`${verb} while the owner is killed -9`, () => transfer("a", [{ atPiece: 40, victim: owner }]));
+    // The third test begins with the same kill.
+    itInSoak(`${verb} while the owner is killed -9`, () => transfer("a", [{ atPiece: 40, victim: owner }]));
     it(`${verb} while the Raft leader is killed -9`, () => transfer("a", [{ atPiece: 40, victim: leader }]));
     it(`${verb} while one is killed -9 and, after it is back, another`, () =>
       transfer("a", [
@@ -148,7 +150,7 @@ describe("put and get of 200 MB while nodes die", function () {
   it("keeps a record of each failover of an owner", async () => {
     type Row = { kind: string; cause: string; from: string; to: string[] };
     const records = await cluster.items<Row>("failovers");
-    assert.ok(records.length >= 6, JSON.stringify(records));
+    assert.ok(records.length >= repeats(4, 6), JSON.stringify(records));
     for (const record of records) {
       // A node that is back before its lease has run out keeps what it had, under a new incarnation.
       const keeps = record.cause.startsWith("restarted");

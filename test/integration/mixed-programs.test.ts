@@ -3,6 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { askEach, askInTurn } from "../../src/admin/ask.js";
 import * as present from "../../src/client/index.js";
 import { NEWEST_LEVEL } from "../../src/state/index.js";
+import { describeInSoak } from "../soak.js";
 import { assertSame, readDirectory, replayed } from "../upgrade/directory.js";
 import { FIRST_RELEASE, moduleOf, programOrSkip } from "../upgrade/release-program.js";
 import { type ClientLibrary, Work } from "../upgrade/work.js";
@@ -11,8 +12,8 @@ import { TestCluster, until } from "./cluster.js";
 const CALL_MS = 30_000;
 const WITHIN_MS = 60_000;
 
-/** One member of the first program beside two of this one, as in the middle of an upgrade. */
-describe("a cluster of two programs", function () {
+/** One member of the first program beside two of this one, as in the middle of an upgrade. CI has rolling-upgrade. */
+describeInSoak("a cluster of two programs", function () {
   this.timeout(600_000);
   let program: string;
   let cluster: TestCluster;

@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { connect } from "../../src/client/index.js";
+import { itInSoak } from "../soak.js";
 import { ended, type Ended, TestCluster, until } from "./cluster.js";
 
 /** The checkout: above dist/test/integration. */
@@ -119,7 +120,8 @@ describe("the recipes of the manual", function () {
     assert.equal(written.length, names.length * LINES);
   });
 
-  it("calls: single calls from the contracts alone append each line once", async () => {
+  // CI makes the same calls from Python.
+  itInSoak("calls: single calls from the contracts alone append each line once", async () => {
     const program = start("calls", "thin", String(LINES));
     await until("it writes", WITHIN_MS, () => lines("calls.log").length > 10);
     await killOwnerOf("thin", program.child);

@@ -4,7 +4,7 @@ import { Guest } from "../lab/guest/guest.js";
 import { useLab } from "../lab/mocha.js";
 import type { LabNode } from "../lab/node.js";
 import { WITHIN_MS } from "../lab/processes.js";
-import { repeats } from "../soak.js";
+import { itInSoak, repeats } from "../soak.js";
 import { until } from "../until.js";
 import { describeBasics } from "./basics.js";
 import { onStorage, PACKAGES } from "./client.js";
@@ -16,8 +16,6 @@ import { Workload } from "./workload.js";
 import { Writer } from "./writer.js";
 
 const KILLS = repeats(1, 10);
-/** Nodes that a rolling restart takes. */
-const RESTARTS = repeats(1, 3);
 const KILL_STALL_MS = 5_000;
 const STALL_MS = 15_000;
 
@@ -113,10 +111,11 @@ describe("programs on Linux 6.1 mounts of the virtual IP keep their bytes and lo
       }
     }, KILL_STALL_MS));
 
-  it(`through graceful restarts (${RESTARTS})`, async () => {
+  // In CI, a mount goes through the rolling upgrade of shared-storage/deployment.
+  itInSoak("through a graceful restart of each node", async () => {
     const restartAll = async () => {
       // The host with the virtual IP goes first, for as long as it is one that has not had its turn.
-      for (const left = new Set(lab().nodes); left.size > lab().nodes.length - RESTARTS; ) {
+      for (const left = new Set(lab().nodes); left.size > 0; ) {
         const serving = await owner();
         const node = left.has(serving) ? serving : ([...left][0] as LabNode);
         left.delete(node);

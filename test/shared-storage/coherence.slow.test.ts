@@ -13,6 +13,7 @@ import { SMB2_LOGOFF, SMB2_QUERY_INFO, SMB2_SET_INFO } from "../../src/protocols
 import { fixed } from "../../src/testing/smb/talker.js";
 import { closeRequest, must, writeRequest } from "../protocols/smb/requests.js";
 import { SERVICE_ID } from "../service-user.js";
+import { describeInSoak } from "../soak.js";
 import { until } from "../until.js";
 import { coherenceCases, contentOf } from "./coherence.js";
 
@@ -289,7 +290,8 @@ describe("GlusterFS with the options of the manual", function () {
   onAnyStorage(useLab({ storage: "gluster" }));
 });
 
-describe("GlusterFS with its default options", function () {
+// In CI, integration/caching-mounts has nodes on mounts that cache, and dead-host has `install` reject this one.
+describeInSoak("GlusterFS with its default options", function () {
   this.timeout(2 * WITHIN_MS);
   // Accepted at first, for the lab waits until all its nodes are ready.
   const shares = [{ name: "demo", acceptIncoherent: true }];

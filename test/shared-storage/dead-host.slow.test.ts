@@ -10,7 +10,7 @@ import { hostDies, KINDS, type Pause, processIsKilled, sceneOf } from "./failure
 
 /** The victim leads in every other run. */
 const DEATHS_MAX = 10;
-const DEATHS_MIN = repeats(2, DEATHS_MAX);
+const DEATHS_MIN = repeats(1, DEATHS_MAX);
 /** A kill is far within the targets, so CI needs no median of it. */
 const KILLS = repeats(1, 10);
 const MAX_MS = 6_000;
@@ -97,7 +97,9 @@ for (const storage of ["ceph", "gluster"] as const)
       const pauses: Pause[] = [];
       for (let run = 0; needsMore(pauses); run++) {
         const meanwhile = storage === "ceph" && run === 0 ? () => untilDefaultExpiry(site()) : undefined;
-        pauses.push(await hostDies(site(), await sceneOf(site(), run % 2 === 1), meanwhile));
+        // The first victim leads on GlusterFS. On CephFS, CI has a dead leader in same-hosts.
+        const victimLeads = run % 2 === (storage === "gluster" ? 0 : 1);
+        pauses.push(await hostDies(site(), await sceneOf(site(), victimLeads), meanwhile));
       }
       judge(`${storage}, dead host`, pauses);
     });

@@ -8,7 +8,7 @@ import { useLab } from "../lab/mocha.js";
 import type { LabNode } from "../lab/node.js";
 import { TcpSmbClient } from "../lab/smb.js";
 import { must, writeRequest } from "../protocols/smb/requests.js";
-import { repeats } from "../soak.js";
+import { itInSoak, repeats } from "../soak.js";
 import { until } from "../until.js";
 import { fenced } from "./fences.js";
 import { CALL_MS } from "./main-job/job.js";
@@ -152,7 +152,7 @@ describe("Windows programs and a Mac on CephFS, as scripts: nothing is lost or d
     }
   });
 
-  it("while their node, which leads, is killed", () => throughKill(lab(), "normal"));
+  itInSoak("while their node, which leads, is killed", () => throughKill(lab(), "normal"));
 
-  it("the same with slow commits", () => throughKill(lab(), "slow"));
+  it("while their node, which leads, is killed, with slow commits", () => throughKill(lab(), "slow"));
 });

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { PASSWORD } from "../lab/lab.js";
 import { useLab } from "../lab/mocha.js";
 import { sambaConfig } from "../protocols/smb/samba.js";
+import { itInSoak } from "../soak.js";
 
 const WITHIN_MS = 300_000;
 /** The suites take a failover for a fault, so a stall of the machine must not cause one. */
@@ -20,7 +21,8 @@ describe("protocol test suites on CephFS", function () {
     { litmus: "litmus", smbtorture: "samba-testsuite" },
   );
 
-  it("litmus passes all of its 104 tests, without a warning", async () => {
+  // CI runs these two suites on local storage.
+  itInSoak("litmus passes all of its 104 tests, without a warning", async () => {
     const command = ["litmus", "--keep-going", `${lab().nodes[0].dav}/demo/`, "anna", PASSWORD];
     const { stdout } = await lab().client.run(command, { timeoutMs: WITHIN_MS });
     const counts = [...stdout.matchAll(/of \d+ tests run: (\d+) passed/g)];
@@ -32,7 +34,7 @@ describe("protocol test suites on CephFS", function () {
     assert.doesNotMatch(stdout, /WARNING|FAIL/, stdout);
   });
 
-  it("smbtorture passes all 15 tests of smb2.durable-v2-open", async () => {
+  itInSoak("smbtorture passes all 15 tests of smb2.durable-v2-open", async () => {
     const command = [
       ...["smbtorture", `//${lab().nodes[1].address}/demo`, "-U", `anna%${PASSWORD}`],
       ...["-s", sambaConfig(lab().directory), "--option=torture:progress=no", "smb2.durable-v2-open"],

@@ -5,12 +5,11 @@ import { limits } from "../../../src/wire/limits.js";
 import { fenced } from "../../lab/fences.js";
 import type { Guest } from "../../lab/guest/guest.js";
 import { useLab } from "../../lab/mocha.js";
-import { repeats } from "../../soak.js";
+import { itInSoak, repeats } from "../../soak.js";
 import { mountedGuest, NFS_PACKAGES, NfsClients } from "./client.js";
 
-const DEATHS = repeats(1, 10);
+const DEATHS = 10;
 const PAUSE_MS = 8_000;
-const TIMED_MAX = 5;
 /** How long a silent client keeps its locks, and a stall that outlasts that. */
 const STATE_MS = repeats(20_000, limits.nfsStateMs);
 const STALL_MS = repeats(24_000, 100_000);
@@ -48,10 +47,11 @@ describe("NFS mounts of Linux 6.1 on CephFS, when a host dies or the storage sta
     );
   }
 
-  it("writes, opens and locks pause for at most 8 s, also if a third client dies with it", async () => {
+  // In CI, shared-storage/dead-host times a dead host, and nfs/failover has the third client.
+  itInSoak("writes, opens and locks pause for at most 8 s, also if a third client dies with it", async () => {
     const pauses: number[] = [];
     const median = () => pauses.toSorted((a, b) => a - b)[pauses.length >> 1] ?? NaN;
-    while (pauses.length < DEATHS || (pauses.length < TIMED_MAX && median() > PAUSE_MS)) {
+    while (pauses.length < DEATHS) {
       await clients.vanishingClient(`third-${pauses.length}`);
       pauses.push(await hostDies((strike, repair) => clients.pauseOf(strike, repair)));
     }
