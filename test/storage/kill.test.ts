@@ -4,7 +4,10 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { openStore } from "../../src/storage/index.js";
+import { repeats } from "../soak.js";
 import { opened, stateOf } from "./fixtures.js";
+
+const KILLS = repeats(4, 10);
 
 const url = (path: string) => JSON.stringify(new URL(path, import.meta.url).href);
 
@@ -47,10 +50,10 @@ for (const options of STORES)
     const base = mkdtempSync(join(tmpdir(), "holdfast-kill-"));
     after(() => rmSync(base, { recursive: true, force: true }));
 
-    it("keeps all that it acknowledged when the process is killed in full flight, ten times over", async () => {
+    it(`keeps all that it acknowledged when the process is killed in full flight, ${KILLS} times over`, async () => {
       const directory = join(base, "db");
       let acknowledged = 0;
-      for (let round = 0; round < 10; round++) {
+      for (let round = 0; round < KILLS; round++) {
         const child = spawn(process.execPath, ["--input-type=module", "-e", script(directory, options)], {
           stdio: ["ignore", "pipe", "inherit"],
         });

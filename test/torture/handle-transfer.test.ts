@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
 import { ErrorCode, HoldfastError, type Handle, type Session } from "../../src/client/index.js";
+import { repeats } from "../soak.js";
 import { TransferWorld } from "./transfer-world.js";
 
 const SEED = Number(process.env["SEED"] ?? 1);
-const SEEDS = Number(process.env["RUNS"] ?? 12);
+const SEEDS = Number(process.env["RUNS"] ?? repeats(4, 12));
 
 function bytes(text: string): Uint8Array {
   return new TextEncoder().encode(text);
