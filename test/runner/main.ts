@@ -68,7 +68,8 @@ async function work(queue: Job[], { lane = 0, idle = false } = {}): Promise<void
   }
 }
 
-const inTwoLanes = (queue: Job[]) => () => Promise.all([0, 1].map((lane) => work(queue, { lane })));
+const inLanes = (length: number, queue: Job[]) => () =>
+  Promise.all(Array.from({ length }, (_, lane) => work(queue, { lane })));
 
 async function stage(name: string, run: () => Promise<unknown>): Promise<void> {
   const [began, jobsBefore] = [performance.now(), results.length];
@@ -103,11 +104,11 @@ const began = performance.now();
 console.log(`The ${tier} tier: ${jobs.length} ${jobs.length === 1 ? "job" : "jobs"}`);
 const virtual = queueOf("virtual");
 const idleLane = work(virtual, { idle: true });
-await stage("parallel", inTwoLanes(queueOf("parallel")));
+await stage("parallel", inLanes(2, queueOf("parallel")));
 await stage("serial", () => work(queueOf("serial")));
+await stage("tolerant", inLanes(3, queueOf("tolerant")));
 await stage("rest of virtual", () => Promise.all([idleLane, work(virtual)]));
 await stage("alone", () => work(queueOf("alone")));
-await stage("paired", inTwoLanes(queueOf("paired")));
 
 console.log(`\nThe ${tier} tier took ${secondsSince(began)}${interrupted ? ", and was interrupted" : ""}.`);
 for (const line of timeLines(tier, stageTimes, jobTimes)) console.log(line);

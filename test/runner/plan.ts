@@ -9,11 +9,11 @@ export type Tier = "fast" | "slow" | "soak";
 /**
  * - `parallel`: two at a time, which fills two cores.
  * - `serial`: chaos runs and labs, one at a time.
- * - `virtual`: simulations in virtual time, whose results do not depend on the load. They run at idle priority beside those two stages.
+ * - `tolerant`: tests that wait much and tolerate load, three at a time.
+ * - `virtual`: simulations in virtual time, whose results do not depend on the load. They run at idle priority beside those stages.
  * - `alone`: has the machine to itself.
- * - `paired`: labs with leases of several seconds, two at a time. They come last, when the guests' kernels have been downloaded.
  */
-export type Stage = "parallel" | "serial" | "virtual" | "alone" | "paired";
+export type Stage = "parallel" | "serial" | "tolerant" | "virtual" | "alone";
 
 /** One process of a test run. */
 export interface Job {
@@ -48,10 +48,12 @@ const DISKS = ["integration/disk-fails", "integration/disk-full", "integration/h
 const FULL_STORES = ["storage/rocks-full.slow", "storage/journal/journal-full.slow"];
 /** These mount something, or build with the caller's npm settings. */
 const AS_CALLER = ["integration/alerts", "integration/caching-mounts", ...MIXED_PROGRAMS];
-/** These assert no times, and a stall of the machine costs them no lease. */
-const PAIRED = [
-  ...["deployment", "suites"].map((name) => `shared-storage/${name}.slow`),
-  "kernel/systemd.slow",
+/** These assert no times. Their leases outlast a stall of the machine, or they wait for a node that has lost one. */
+const TOLERANT = [
+  ...["deployment", "suites", "install", "uninstall", "make-lab"].map(
+    (name) => `shared-storage/${name}.slow`,
+  ),
+  ...["kernel/systemd.slow", "auth/domain.root.slow", "upgrade/releases.slow", "integration/users"],
 ];
 /** These assert tight times. */
 const ALONE = [
@@ -72,18 +74,18 @@ const NAMED = [
   ...DISKS,
   ...FULL_STORES,
   ...AS_CALLER,
-  ...PAIRED,
+  ...TOLERANT,
   ...ALONE,
   ...VIRTUAL,
   PRODUCT_SIMULATION,
 ];
 
-/** The longest first, so that both lanes end together; those that compute alternate with those that start clusters. */
+/** The longest first, so that the lanes end together; those that compute alternate with those that start clusters. */
 const FIRST = [
   ...["filenode", "node", "lint", "storage", "protocols", "torture", "state", "replica", "smoke"],
   ...["filenode/crash", "integration/lifecycle", "integration/failover", "package"],
   ...["integration/cli", "integration/disks", PRODUCT_SIMULATION, "mutants/planted", "torture/torture"],
-  ...["shared-storage/deployment", "kernel/systemd"],
+  ...["kernel/systemd", "shared-storage/deployment", "auth/domain"],
 ];
 /** Its many processes disturb the fewest others at the end. */
 const LAST = "protocols/smb/torture";
@@ -134,7 +136,7 @@ function placeOf(file: string): Omit<Job, "files"> {
     stage: "parallel",
     asCaller: NEEDS_ROOT.test(file) || AS_CALLER.includes(file),
   } as const;
-  if (PAIRED.includes(file)) return { ...slow, stage: "paired" };
+  if (TOLERANT.includes(file)) return { ...slow, stage: "tolerant" };
   if (ALONE.includes(file) || (slow.tier === "soak" && HOSTS.test(file))) return { ...slow, stage: "alone" };
   if (HOSTS.test(file) || ["chaos", "moving-address"].includes(slow.area))
     return { ...slow, stage: "serial" };
