@@ -21,8 +21,7 @@ describe("protocol test suites on CephFS", function () {
     { litmus: "litmus", smbtorture: "samba-testsuite" },
   );
 
-  // CI runs these two suites on local storage.
-  itInSoak("litmus passes all of its 104 tests, without a warning", async () => {
+  it("litmus passes all of its 104 tests, without a warning", async () => {
     const command = ["litmus", "--keep-going", `${lab().nodes[0].dav}/demo/`, "anna", PASSWORD];
     const { stdout } = await lab().client.run(command, { timeoutMs: WITHIN_MS });
     const counts = [...stdout.matchAll(/of \d+ tests run: (\d+) passed/g)];
@@ -34,6 +33,7 @@ describe("protocol test suites on CephFS", function () {
     assert.doesNotMatch(stdout, /WARNING|FAIL/, stdout);
   });
 
+  // CI runs this suite on local storage.
   itInSoak("smbtorture passes all 15 tests of smb2.durable-v2-open", async () => {
     const command = [
       ...["smbtorture", `//${lab().nodes[1].address}/demo`, "-U", `anna%${PASSWORD}`],
