@@ -55,6 +55,7 @@ export async function play(
     const response = await client.ask(scenario.request(handle), { request });
     // The client has its response when the points from "deferred.due" on are passed.
     await commitDeferred(world, owner);
+    await owner.node.core.swept;
     return { points, answer: scenario.answer(response), error: response.error?.message };
   } finally {
     setCrashHook(null);
