@@ -96,7 +96,7 @@ export class Compose {
       string,
       string,
     ];
-    await writeBaseSystem(base, ["passwd", "procps", "libgssapi-krb5-2"]);
+    await writeBaseSystem(base, ["passwd", "procps", "libatomic1", "libgssapi-krb5-2"]);
     await this.must("import", base, "localhost/base");
     mkdirSync(context);
     copyFileSync(deb, join(context, basename(deb)));

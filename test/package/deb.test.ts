@@ -4,10 +4,10 @@ import { basename, join } from "node:path";
 import { version } from "../../src/runtime/version.js";
 import { isInstalled } from "../lab/processes.js";
 import { sharedDeb } from "./deb.js";
-import { freeBasePort, newDirectory, root, succeed, Up } from "./npm.js";
+import { freeBasePort, needRegistry, newDirectory, NEWEST_NODE, root, succeed, Up } from "./npm.js";
 
 describe("the Debian package", function () {
-  this.timeout(180_000);
+  this.timeout(600_000);
   let directory = "";
   let deb: string;
   const at = (path: string) => join(directory, "tree", path);
@@ -26,6 +26,7 @@ describe("the Debian package", function () {
       console.log("      SKIPPED: the package needs: apt-get install dpkg-dev");
       this.skip();
     }
+    await needRegistry(this);
     directory = newDirectory();
     deb = await sharedDeb();
     await succeed(directory, "dpkg-deb", "--extract", deb, "tree");
@@ -40,6 +41,15 @@ describe("the Debian package", function () {
     const depends = await field("Depends");
     assert.match(depends, /libc6 \(>= [\d.]+\).*libstdc\+\+6 \(>= [\d.]+\)/);
     assert.doesNotMatch(depends, /node/);
+  });
+
+  it(`has Node.js ${NEWEST_NODE}, names it, and depends on the libatomic that it needs`, async () => {
+    const packed = (
+      await succeed(directory, at("usr/lib/holdfast/node"), "-p", "process.versions.node")
+    ).trim();
+    assert.equal(packed.split(".")[0], NEWEST_NODE);
+    assert.ok((await field("Description")).includes(`Node.js ${packed}.`));
+    assert.match(await field("Depends"), /\blibatomic1\b/);
   });
 
   it("has a maintainer's address and a changelog as Debian asks, and the kill of its unit", async () => {

@@ -1,16 +1,23 @@
-import { cpSync, readdirSync } from "node:fs";
+import { cpSync, mkdtempSync, readdirSync } from "node:fs";
 import { basename, join } from "node:path";
 import { cached } from "../lab/cache.js";
+import { inMachineNetwork } from "../lab/namespaces.js";
 import { shareBuilds } from "../runner/builds.js";
 import { LATEST_RELEASE, NoProgram, releaseProgram } from "../upgrade/release-program.js";
-import { root, succeed } from "./npm.js";
+import { installNode, NEWEST_NODE, root, succeed } from "./npm.js";
 
 /** What `make deb` needs, and its Debian package. */
 export const DEB_PROGRAMS = { "dpkg-shlibdeps": "dpkg-dev" };
 
+/** Builds the package with a maintained Node.js, whichever runs the tests. */
+async function build(directory: string): Promise<void> {
+  const home = mkdtempSync(join(shareBuilds(), "node-"));
+  const node = await inMachineNetwork(() => installNode(home, NEWEST_NODE));
+  await succeed(root, node, "scripts/deb/main.mjs", directory);
+}
+
 /** The Debian package of this checkout, built once for all tests of a run. Only the caller may read it. */
 export async function sharedDeb(): Promise<string> {
-  const build = (directory: string) => succeed(root, process.execPath, "scripts/deb/main.mjs", directory);
   const directory = await cached("deb", build, shareBuilds());
   return join(directory, ...readdirSync(directory));
 }

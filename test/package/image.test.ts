@@ -10,6 +10,7 @@ import { outputOf, WITHIN_MS } from "../lab/processes.js";
 import { until } from "../until.js";
 import { Compose } from "./compose.js";
 import { DEB_PROGRAMS, sharedDeb } from "./deb.js";
+import { needRegistry } from "./npm.js";
 
 const NODES = ["n1", "n2", "n3"];
 const CONTAINERS = [...NODES.map((name) => `${name}-companion`), ...NODES];
@@ -50,6 +51,7 @@ describe("the image of deploy/Dockerfile, as the services of deploy/compose.yaml
       console.log(`      SKIPPED: ${why}`);
       this.skip();
     }
+    await needRegistry(this);
     network = await Network.create();
     compose = await Compose.on(network);
     await compose.build(await sharedDeb());

@@ -1,5 +1,5 @@
 import { spawn, spawnSync } from "node:child_process";
-import { copyFileSync, mkdirSync } from "node:fs";
+import { copyFileSync, mkdirSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -35,6 +35,17 @@ export async function needRegistry(suite: Mocha.Context): Promise<void> {
   const [why] = response.stderr.split("\n");
   console.log(`\nSKIPPED, the npm registry cannot be reached: ${suite.test?.parent?.title} (${why})`);
   suite.skip();
+}
+
+/** The newest major version when this was written. */
+export const NEWEST_NODE = "26";
+
+/** Installs this version of Node.js from the registry into an empty directory, and returns the program. */
+export async function installNode(directory: string, version: string): Promise<string> {
+  const name = `node-linux-${process.arch}`;
+  writeFileSync(join(directory, "package.json"), "{}");
+  await succeed(directory, "npm", "install", "--ignore-scripts", "--no-audit", `${name}@${version}`);
+  return join(directory, "node_modules", name, "bin", "node");
 }
 
 export function newDirectory(): string {
