@@ -86,7 +86,8 @@ export class MarkDown {
     const dead = await this.silent(this.monitors, host);
     const survivor = this.monitors.find((monitor) => monitor.host !== host);
     if (dead.length === 0 || survivor === undefined) return;
-    await this.ceph.callElection(survivor);
+    // That monitor may be down too. The other steps wait for the quorum, if they have to.
+    void this.attempt(() => this.ceph.callElection(survivor));
     marked.push(...dead);
   }
 

@@ -16,6 +16,7 @@ const TOLD = ["mds fail 1", "osd down osd.1 --definitely-dead", "tell mon.2 quor
 async function setup({ markDown = true, rejects = /^$/, why = "Error EACCES: access denied" } = {}) {
   const ceph = {
     isDead: true,
+    monitorHangs: false,
     status: "failed mds gid 1",
     active: 1,
     state: "up:active",
@@ -34,6 +35,7 @@ async function setup({ markDown = true, rejects = /^$/, why = "Error EACCES: acc
       const mdsmap = { fs_name: "a", up: { mds_0: active }, info: { [`gid_${active}`]: mds(active) } };
       return { standbys: HOSTS.filter((i) => i !== active).map(mds), filesystems: [{ id: 1, mdsmap }] };
     }
+    if (words.startsWith("tell mon") && ceph.monitorHangs) return new Promise(() => {});
     if (words.startsWith("tell mds")) {
       if (ceph.isDead && active === 1) return new Promise(() => {});
       const listed = words.endsWith("id=41") ? [] : ceph.sessions;
@@ -74,6 +76,12 @@ describe("the fence for a Ceph on the nodes' hosts", function () {
     const { evict, closed } = await setup();
     assert.deepEqual([await evict(), closed], [TOLD, ["10.0.0.1"]]);
     assert.deepEqual(await evict(), []);
+  });
+
+  it("does not wait for the monitor that it asks for an election", async () => {
+    const { ceph, evict } = await setup();
+    ceph.monitorHangs = true;
+    assert.deepEqual(await evict(), TOLD);
   });
 
   it("asks the successor of an MDS only if it may have started before the entry in the blocklist", async () => {
