@@ -20,7 +20,7 @@ import { holdfastNfs, NFS_SHARE } from "./nfs-server.js";
 import { nfs, NFS_PROGRAMS } from "./nfs.js";
 import { reclaim } from "./reclaim.js";
 import type { Report } from "../results.js";
-import { ctdbOnSameHosts, ON_SAME_HOSTS } from "./same-hosts.js";
+import { ON_SAME_HOSTS, onSameHosts } from "./same-hosts.js";
 import { addCephUser } from "./storage.js";
 import { say } from "./waiting.js";
 
@@ -137,7 +137,7 @@ await run("failover", `Runs of each fault: ${kills}.`, async () => {
   return failoverReport(outcomes);
 });
 
-await run("same-hosts", `Runs: ${kills}.`, () => ctdbOnSameHosts(kills));
+await run("same-hosts", `Runs: ${kills}.`, () => onSameHosts(kills));
 
 await inLab(ON_LOCAL_DISK, async (lab) => {
   const samba = await startSambaOn(lab, lab.nodes[0].host);
