@@ -162,6 +162,22 @@ describe("the Debian package and its units under systemd", function () {
     await until("the writer has ended", WITHIN_MS, () => sh("sleep 0.5; umount /mnt; echo done"));
   });
 
+  it("answer the node's user, and no other, at the socket for Ceph's monitors", async () => {
+    const ask = (user: string) => `runuser -u ${user} -- perl -MIO::Socket::UNIX -e '
+      my $unit = IO::Socket::UNIX->new("/run/holdfast-monitors.sock") or die $!;
+      print $unit "127.0.0.1\\n"; shutdown $unit, 1; print <$unit>'`;
+    await sh(`echo 127.0.0.1:3300 >/etc/holdfast/monitors
+      cp /usr/lib/holdfast/deploy/holdfast-monitors* /run/systemd/system
+      sed -i 's|/opt/holdfast|/usr/lib/holdfast|' /run/systemd/system/holdfast-monitors*
+      systemctl start holdfast-monitors.socket`);
+    // This kernel cannot close the connections of other processes.
+    assert.match(await sh(ask("holdfast")), /^closed 0$/m);
+    await rejected(ask("nobody"), /Permission denied/);
+    await sh(
+      "systemctl stop holdfast-monitors.socket; rm /run/systemd/system/holdfast-monitors* /etc/holdfast/monitors",
+    );
+  });
+
   it("leave openat2 and the setgid bit working", async () => {
     // The same unit around a few lines of Perl. 437 is openat2, and 010000000 O_PATH.
     const probe = `my ($path, $how) = ("/", pack("QQQ", 010000000, 0, 0));
