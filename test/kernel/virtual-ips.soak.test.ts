@@ -5,7 +5,7 @@ import type { Guest } from "../lab/guest/guest.js";
 import { mountNfs, startNfsClient } from "../lab/guest/nfs-mount.js";
 import { useLab } from "../lab/mocha.js";
 import { EVEN, LONG_TIMEOUTS, Scene } from "../shared-storage/virtual-ips/scene.js";
-import { mount, onStorage } from "./client.js";
+import { mount, onStorage, script } from "./client.js";
 import { NFS_PACKAGES } from "./nfs/client.js";
 import { Writer, writerRepeating } from "./writer.js";
 
@@ -76,4 +76,24 @@ describe("Linux 6.1 with mounts at two virtual IPs", function () {
         assert.ok(longestMs < 10_000, `${name} has waited for a timeout`);
       }
     });
+
+  it("an SMB mount reclaims its handle at another address, to which its name resolves by now", async () => {
+    const unused = (await scene.addresses()).filter(({ address }) => !ADDRESSES.includes(address));
+    const [first, next] = ["n1", "n3"].map((node) => unused.find(({ planned }) => planned === node)?.address);
+    const resolveTo = (address = "") => script(guest, `echo ${address} files >/tmp/hosts`);
+    await resolveTo(first);
+    await script(guest, "mount --bind /tmp/hosts /etc/hosts");
+    await mount(guest, "files", "/named", "nolease");
+    const writer = new Writer(guest, "/named", "named");
+    writers.push(writer);
+    await writer.progress();
+    await resolveTo(next);
+    await lab()
+      .node("n1")
+      .host.must(["ss", "--kill", "--tcp", "src", `${first}`]);
+    await writer.progress();
+    assert.equal((await scene.addresses()).find(({ address }) => address === next)?.smbConnections, 1);
+    assert.match(await scene.holdfast("locks -o wide"), /\/named/);
+    assert.ok(readFileSync(onStorage(lab(), "named"), "utf8").startsWith(writer.acknowledged));
+  });
 });

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import http from "node:http";
 import https from "node:https";
+import { dirname } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "../../src/client/index.js";
 import type { ClientTls } from "../../src/client/options.js";
@@ -154,17 +155,17 @@ export function davClient(name: string, ca: string | null, host = VIRTUAL_IP): L
   };
   const headers: Record<string, string> = {};
   let content = Buffer.alloc(0);
-  const send = (method: string, body: Buffer | string) =>
+  const send = (method: string, body: Buffer | string, path: string) =>
     new Promise<http.IncomingMessage | null>((resolve) => {
       (ca === null ? http : https)
-        .request({ ...target, method, headers }, (response) => resolve(response.resume()))
+        .request({ ...target, method, path, headers }, (response) => resolve(response.resume()))
         .on("socket", (socket) => socket.setKeepAlive(true, KEEPALIVE_MS))
         .on("error", () => resolve(null))
         .end(body);
     });
-  const call = async (method: string, body: Buffer | string) => {
+  const call = async (method: string, body: Buffer | string, path = target.path) => {
     for (const untilMs = performance.now() + WITHIN_MS; performance.now() < untilMs; await sleep(RETRY_MS)) {
-      const response = await send(method, body);
+      const response = await send(method, body, path);
       if (response === null || response.statusCode === 503) continue;
       assert.ok(
         [201, 204].includes(response.statusCode ?? 0),
@@ -181,6 +182,7 @@ export function davClient(name: string, ca: string | null, host = VIRTUAL_IP): L
       await call("PUT", content);
     },
     async lock() {
+      if (name.includes("/")) await call("MKCOL", "", dirname(target.path));
       headers["timeout"] = "Second-3600";
       headers["if"] = `(${String((await call("LOCK", LOCK_INFO)).headers["lock-token"])})`;
     },

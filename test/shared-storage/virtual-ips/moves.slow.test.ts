@@ -57,5 +57,10 @@ describe("six virtual IPs, with clients that write under locks", function () {
     await scene.untilSpread(EVEN);
   });
 
+  it("those of a drained node go to the others", async () => {
+    await scene.through(() => scene.holdfast("drain n1"));
+    await scene.untilSpread({ n1: 0, n2: 3, n3: 3 });
+  });
+
   it("no handle, lock or byte is lost", () => scene.assertNothingLost());
 });

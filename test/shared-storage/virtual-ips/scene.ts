@@ -45,7 +45,8 @@ export class Scene {
       const clients = [
         ["smb", await smbClient(`smb-${address}`, address)],
         ["nfs", await nfsClient(`nfs-${address}`, address)],
-        ["dav", davClient(`dav-${address}`, tls ? String(tls.ca) : null, address)],
+        // A PUT changes its directory. In a shared one, CephFS would make all clients wait for a dead host's fence.
+        ["dav", davClient(`dav-${address}/file`, tls ? String(tls.ca) : null, address)],
       ] as const;
       for (const [kind, client] of clients) {
         await client.lock();
