@@ -42,6 +42,8 @@ const OF_CONNECTION = [
   "keep-alive",
   "transfer-encoding",
   "te",
+  // Node.js throws if a message has it without being chunked.
+  "trailer",
   "upgrade",
   "expect",
   "proxy-connection",

@@ -1,9 +1,11 @@
 import assert from "node:assert/strict";
+import { connect } from "node:net";
+import { text } from "node:stream/consumers";
 import { Exposure } from "../../../src/access/exposure.js";
 import type { NodeConfig } from "../../../src/node/config.js";
 import { davLabels, forwarding as forwardingOf } from "../../../src/node/dav.js";
 import { ask, lock } from "./ask.js";
-import { DavWorld } from "./dav-world.js";
+import { DavWorld, PASSWORD } from "./dav-world.js";
 
 describe("a WebDAV request that a node forwards", () => {
   it("is judged by how its client has come, not by the node's address", async () => {
@@ -24,6 +26,24 @@ describe("a WebDAV request that a node forwards", () => {
       assert.equal(await put("192.0.2.9", "https"), 204);
       assert.equal(await put("192.0.2.9", "http"), 403);
       assert.equal(await put("198.51.100.9", "https"), 403);
+    } finally {
+      await world.destroy();
+    }
+  });
+
+  it("may announce a trailer that it cannot have", async () => {
+    const world = await DavWorld.start("n1", "n2");
+    try {
+      const [owner = assert.fail(), other = assert.fail()] = world.nodes;
+      const head = [
+        "PUT /demo/plan HTTP/1.1",
+        `Authorization: Basic ${btoa(`anna:${PASSWORD}`)}`,
+        `If: (<${await lock(`${owner.url}/demo/plan`)}>)`,
+        ...["Host: files", "Connection: close", "Content-Length: 3", "Trailer: X"],
+      ];
+      const socket = connect(Number(new URL(other.url).port), "127.0.0.1");
+      socket.write(`${head.join("\r\n")}\r\n\r\nnew`);
+      assert.match(await text(socket), /^HTTP\/1.1 204 /);
     } finally {
       await world.destroy();
     }
