@@ -54,7 +54,7 @@ export class Deployment {
     try {
       const deb = await buildDeb(network.directory);
       const bare = new BareHosts(network, join(network.directory, "prefix"));
-      if (options.hasNewestCeph) await installNewestCeph(join(network.directory, "prefix", "bin"));
+      if (options.hasNewestCeph) await installNewestCeph(network, join(network.directory, "prefix"));
       const { storage, isColocated } = options;
       const places = isColocated
         ? NODE_NAMES.map((name) => [name, ADDRESSES[name]] as const)

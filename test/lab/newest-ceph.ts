@@ -1,17 +1,21 @@
-import { writeFileSync } from "node:fs";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { machine } from "node:os";
 import { join } from "node:path";
 import { cached } from "./cache.js";
+import type { Network } from "./network.js";
 import { unpackFromSid } from "./sid.js";
 
 const PACKAGES = ["ceph-mon", "ceph-osd", "ceph-mds", "ceph-fuse"];
 
 /**
- * Writes scripts into `bin` that run the Ceph of Debian's sid, each program with sid's own libraries. An MDS that is started this
+ * Writes scripts into the hosts' /usr/local, `prefix`, that run the Ceph of Debian's sid, each program with sid's own libraries. An MDS that is started this
  * way cannot restart itself after it was failed.
  */
-export async function installNewestCeph(bin: string): Promise<void> {
-  const root = await cached("ceph-sid", (directory) => unpackFromSid(directory, PACKAGES));
+export async function installNewestCeph(network: Network, prefix: string): Promise<void> {
+  // The hosts have an empty /var/cache.
+  const root = "/usr/local/ceph";
+  mkdirSync(join(prefix, "ceph"));
+  network.binds.push([await cached("ceph-sid", (directory) => unpackFromSid(directory, PACKAGES)), root]);
   const lib = `${root}/usr/lib/${machine()}-linux-gnu`;
   const run = `exec ${lib}/ld-linux-*.so.? --library-path ${lib}:${lib}/ceph:${root}/usr/lib ${root}/usr/bin`;
   const plugins = `--plugin-dir=${lib}/ceph --erasure-code-dir=${lib}/ceph/erasure-code --osd-class-dir=${lib}/rados-classes`;
@@ -23,5 +27,5 @@ export async function installNewestCeph(bin: string): Promise<void> {
     monmaptool: `${run}/monmaptool --auth-allowed-ciphers aes,aes256k`,
   };
   for (const [name, command] of Object.entries(commands))
-    writeFileSync(join(bin, name), `#!/bin/sh\n${command} "$@"\n`, { mode: 0o755 });
+    writeFileSync(join(prefix, "bin", name), `#!/bin/sh\n${command} "$@"\n`, { mode: 0o755 });
 }
