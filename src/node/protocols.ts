@@ -1,6 +1,7 @@
 import type { Protocol } from "../protocols/api.js";
 import { fileServiceHandlers } from "../protocols/grpc/server.js";
 import { FileServiceForwarder, principalOf } from "../protocols/grpc/forward.js";
+import type { NfsParts } from "../protocols/nfs/model.js";
 import { nfsProtocol } from "../protocols/nfs/server.js";
 import { DIALECTS } from "../protocols/smb/wire/dialects.js";
 import { smbProtocol } from "../protocols/smb/server.js";
@@ -55,12 +56,18 @@ function smb({
 
 function nfs({ config, runtime, replica, fileNode, listenerAt }: ProtocolParts): readonly Protocol[] {
   if (config.nfs === undefined) return [];
-  const parts = {
+  const parts: NfsParts = {
     runtime,
     node: fileNode,
     shares: () => config.shares.map(({ name }) => name),
     clusterUid: () => replica.state.cluster().uid ?? "",
     revision: () => replica.appliedIndex,
+    catchesUp: (withinMs) =>
+      replica.readBarrier(runtime.clock.monotonicMs() + withinMs).then(
+        () => true,
+        () => false,
+      ),
+    isSoleWriter: (use, revision) => replica.state.isSoleWriter(use, revision),
     keepsClientRecords: () => supports(replica.state.cluster(), "clientRecords"),
     furtherAddresses: virtualIpsIn(config).slice(1),
     stateMs: config.options.nfsStateMs,

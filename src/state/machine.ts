@@ -5,6 +5,7 @@ import { dispatch } from "./dispatch.js";
 import { dueCommands } from "./due.js";
 import { Loader } from "./loading.js";
 import { Store } from "./store.js";
+import { TouchedDirectories } from "./touched-directories.js";
 import { TouchedFiles } from "./touched-files.js";
 import { View } from "./view.js";
 import { Tx } from "./tx.js";
@@ -26,6 +27,7 @@ class Machine extends View implements StateMachine {
     const result = dispatch(tx, command);
     result.revision ??= context.index;
     this.touched.note(tx.events, context.index);
+    this.directories.note(tx.events, context.index);
     return { result, events: tx.events };
   }
 
@@ -37,6 +39,7 @@ class Machine extends View implements StateMachine {
     if (this.#loader === null) {
       this.store = new Store();
       this.touched = new TouchedFiles();
+      this.directories = new TouchedDirectories();
       this.#loader = new Loader(this.store);
     }
     for (const record of records) this.#loader.take(record);

@@ -29,6 +29,7 @@ import type { SessionRecord } from "./tables/sessions.js";
 import type { HandleRecord } from "./tables/handle-row.js";
 import type { LeaseRecord } from "./tables/leases.js";
 import { shareBits } from "./tables/small-fields.js";
+import { type DirectoryUse, TouchedDirectories } from "./touched-directories.js";
 import { TouchedFiles } from "./touched-files.js";
 import { Tx } from "./tx.js";
 
@@ -38,6 +39,7 @@ export type StateCounts = Readonly<Record<"sessions" | "handles" | "keys" | "loc
 /** The reading side. Small records are handed out as they are; handles, leases and keys are made from their rows. */
 export class View {
   protected touched = new TouchedFiles();
+  protected directories = new TouchedDirectories();
 
   constructor(protected store: Store) {}
 
@@ -187,6 +189,14 @@ export class View {
    */
   isUntouched(handle: v1.IHandleRecord, sinceRevision: number): boolean {
     return this.touched.isUntouched(this.store, handle, sinceRevision);
+  }
+
+  /**
+   * True if no other session can have changed the directory's entries after that revision, and none its attributes or its path, as
+   * far as this member has applied. False also where it cannot tell.
+   */
+  isSoleWriter(use: DirectoryUse, sinceRevision: number): boolean {
+    return this.directories.isSoleWriter(this.store, use, sinceRevision);
   }
 
   /** True if a handle, a lease or a lock of the file stands in the way of a read that bypasses the log. */

@@ -96,6 +96,8 @@ export const limits = {
   leaseMarginMsDefault: 100,
   /** How far the clocks of two hosts may be apart. NFS clients cache no file that was changed within this and a tick. */
   clockOffsetMsMax: 200,
+  /** An NFS client that keeps changing a directory drops its cache of it after this time, which is Linux's `acdirmin`. */
+  nfsAtomicChangesMs: 30_000,
   /** How far the time that the storage gives a change may lag behind its clock. Linux's lags by up to 10 ms. */
   storageTickMsMax: 50,
   /** From the word that a session moves soon to its freeze: clients use it to connect to where it is going. */

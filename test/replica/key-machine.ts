@@ -165,6 +165,7 @@ export function keyMachine(): StateMachine & { readonly applied: number } {
     pending: () => [],
     preparingLocks: () => [],
     isUntouched: () => false,
+    isSoleWriter: () => false,
     obstructsReader: () => false,
     lockAgainst: () => undefined,
     testLock: () => null,

@@ -16,7 +16,7 @@ export interface Host {
 /** A client as one principal: a POSIX session of the file node. Most clients have one; its shares may name several. */
 export class Account {
   readonly origin: CallOrigin;
-  private readonly sessionId: number;
+  readonly sessionId: number;
   private readonly channel: FileChannel;
   private readonly caller: Caller;
   private readonly handleSuffixes = new Map<string, Buffer>();

@@ -1,5 +1,6 @@
 import { limits } from "../../wire/limits.js";
 import { Account, type Host } from "./account.js";
+import { ShownDirectories } from "./change-info.js";
 import type { SessionId } from "./ids.js";
 import { Lease } from "./lease.js";
 import { LockStateids } from "./lock-stateids.js";
@@ -19,6 +20,7 @@ export class NfsClient {
   host: Host | null = null;
   readonly address: string;
   readonly lease: Lease;
+  readonly directories: ShownDirectories;
   readonly lockStateids = new LockStateids();
   private isClosing = false;
   private sessions: SessionTable;
@@ -35,6 +37,7 @@ export class NfsClient {
     private readonly onDropped: () => void,
   ) {
     this.address = first.address;
+    this.directories = new ShownDirectories(parts);
     this.sessions = new SessionTable(clientId, 0);
     const heldUpMs = () => Math.max(...[...this.connections.keys()].map((each) => each.heldUpMs));
     this.lease = new Lease(parts.runtime, parts.stateMs, heldUpMs, () => this.expire());

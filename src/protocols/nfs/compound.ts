@@ -3,6 +3,7 @@ import { sleep } from "../../runtime/wait.js";
 import { HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { type CallOptions, RETRY_TIMEOUT_MS } from "../caller.js";
+import { type Moment, presentMoment } from "./change-info.js";
 import type { NfsClient } from "./client.js";
 import type { Clients } from "./clients.js";
 import { authSysOn, type Export, type Exports } from "./exports.js";
@@ -90,6 +91,7 @@ export class Compound {
   /** Of all its operations. */
   count = 0;
   minorVersion = 0;
+  readonly began: Moment;
 
   constructor(
     readonly server: NfsServer,
@@ -97,7 +99,9 @@ export class Compound {
     readonly exports: Exports,
     readonly credential: Credentials,
     readonly request: Request,
-  ) {}
+  ) {
+    this.began = presentMoment(server);
+  }
 
   get client(): NfsClient {
     return this.inSession.client;

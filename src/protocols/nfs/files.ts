@@ -4,6 +4,7 @@ import { ErrorCode, HoldfastError, isTooLong } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { baseName, parentOf } from "../../wire/paths.js";
+import type { Directory } from "./change-info.js";
 import type { Compound } from "./compound.js";
 import type { ShareFile } from "./filehandles.js";
 import { childPath } from "./paths.js";
@@ -111,6 +112,13 @@ export async function atEntry<T>(
       await needDirectory(compound, directory);
     throw thrown;
   }
+}
+
+/** Of a directory that the compound has just used. Null: this node has forgotten its path. */
+export async function directoryOf({ server, client }: Compound, file: ShareFile): Promise<Directory | null> {
+  const { sessionId } = await client.account(file.export.principal);
+  const path = file.fileId === "" ? "" : server.paths.of(file)?.path;
+  return path === undefined ? null : { share: file.export.share, path, sessionId };
 }
 
 export async function needDirectory(compound: Compound, file: ShareFile): Promise<void> {

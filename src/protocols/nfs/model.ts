@@ -12,6 +12,10 @@ export interface NfsParts {
   clusterUid(): string;
   /** The last log entry that this node has applied. */
   revision(): number;
+  /** A read barrier. False: this node has not applied all that is committed within that time. */
+  catchesUp(withinMs: number): Promise<boolean>;
+  /** See `View.isSoleWriter`. */
+  isSoleWriter(use: { share: string; path: string; sessionId: number }, sinceRevision: number): boolean;
   /** Whether the cluster's version keeps a client's sessions in the log. */
   keepsClientRecords(): boolean;
   /** How long a silent client keeps its opens and locks. */

@@ -28,6 +28,20 @@ const EVERYDAY = String.raw`
   touch 'a:b\c' 'x.' 'ü'; test "$(ls /v4.2/everyday | wc -l)" = 7
   exec 3<f; cd ..; rm -r everyday; read -r line <&3; test "$line" = Short`;
 
+/** Prints how many ACCESS and LOOKUP requests 90 changes have cost. Then another client adds a name that this one knows as missing. */
+const ALONE_IN_DIRECTORY = String.raw`
+import os, re
+def asked():
+    mount = open("/proc/self/mountstats").read().split(" /v4.1 ")[1]
+    return sum(int(re.search(rf"\s{name}: (\d+)", mount)[1]) for name in ("ACCESS", "LOOKUP"))
+os.mkdir("/v4.1/alone"); os.chdir("/v4.1/alone")
+before = asked()
+for n in range(30): open(f"{n}", "x").close(); os.rename(f"{n}", f"{n}.old"); os.remove(f"{n}.old")
+print(asked() - before)
+assert not os.path.exists("news")
+open("/v4.2/alone/news", "x").close(); os.mkdir("lock")
+assert os.path.exists("news")`;
+
 describe("programs on NFS mounts of Linux 6.1 notice no failover", function () {
   this.timeout(900_000);
   const lab = useLab({ storage: "local", virtualIp: true, servesNfs: true }, NFS_PACKAGES);
@@ -50,6 +64,11 @@ describe("programs on NFS mounts of Linux 6.1 notice no failover", function () {
 
   it("everyday commands work, also for another user and on a mount of a directory with several connections", async () => {
     await script(guest, EVERYDAY, "/v4.1");
+  });
+
+  it("a client keeps its cache of a directory through its own changes, until another client makes one", async () => {
+    const requests = Number(await guest.must(["python3", "-c", ALONE_IN_DIRECTORY]));
+    assert.ok(requests < 15, `${requests} requests`);
   });
 
   it("the commands and metrics show the clients, and a transfer harms none", async () => {

@@ -189,7 +189,7 @@ export const readdir = (cookie: bigint, bytes = 8192) =>
     },
   );
 
-const created = (from: XdrReader) => [changeInfo(from), readBitmap(from)];
+const created = (from: XdrReader) => [changeInfo(from), readBitmap(from)] as const;
 export const mkdir = (name: string, wanted: Settings = { mode: 0o755 }) =>
   op("CREATE", (to) => settings(to.u32(2).string(name), wanted), created);
 export const symlink = (name: string, target: string) =>
@@ -202,7 +202,7 @@ export const rename = (name: string, newName: string) =>
   op(
     "RENAME",
     (to) => to.string(name).string(newName),
-    (from) => [changeInfo(from), changeInfo(from)],
+    (from) => [changeInfo(from), changeInfo(from)] as const,
   );
 
 export interface Opening extends Settings {
@@ -233,14 +233,8 @@ export const open = (
       else to.u32(0).string(name);
     },
     (from) => {
-      const [id, { before, after }] = [
-        stateid(from),
-        changeInfo(from),
-        from.u32(),
-        readBitmap(from),
-        from.u32(),
-      ];
-      return { stateid: id, isCreated: before !== after };
+      const [id, info] = [stateid(from), changeInfo(from), from.u32(), readBitmap(from), from.u32()];
+      return { stateid: id, isCreated: info.before !== info.after, changeInfo: info };
     },
   );
 

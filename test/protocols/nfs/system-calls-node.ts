@@ -43,14 +43,12 @@ async function untilIdle(): Promise<void> {
   await until("all is closed", WITHIN_MS, () => openBelow(`${root}/top`).length === 0);
 }
 
-/** Linux drops what it knows of a directory after each change there. */
-const checkAccess = () => client.must(ops.putfh(directory), ops.accessOf, ops.sizeAndTimes);
 const lookUp = async (name: string) =>
   (await client.must(ops.putfh(directory), ops.lookup(name), ops.getfh, ops.getattr))[2];
 
+/** No other client changes the directory, so Linux keeps its names and its access (`change-info.ts`). */
 const OPERATIONS: Readonly<Record<string, (name: string) => Promise<void>>> = {
   async create(name) {
-    await checkAccess();
     await client.put(name, "x".repeat(4096), directory);
   },
   async read(name) {
@@ -65,13 +63,9 @@ const OPERATIONS: Readonly<Record<string, (name: string) => Promise<void>>> = {
     await client.close({ fh, ...opened });
   },
   async rename(name) {
-    await checkAccess();
-    await lookUp(name);
     await client.must(...client.renaming(directory, name, directory, `${name}.old`));
   },
   async delete(name) {
-    await checkAccess();
-    await lookUp(`${name}.old`);
     await client.on(directory, ops.remove(`${name}.old`));
   },
 };

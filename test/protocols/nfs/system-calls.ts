@@ -5,10 +5,10 @@ const NODE = fileURLToPath(new URL("system-calls-node.js", import.meta.url));
 
 /** All system calls on the share, with those that open and close a directory. One fsync of a create and a rename is the name log's. */
 const BUDGETS = {
-  create: { calls: 34, fsyncs: 4 },
+  create: { calls: 27, fsyncs: 4 },
   read: { calls: 18, fsyncs: 0 },
-  rename: { calls: 26, fsyncs: 2 },
-  delete: { calls: 28, fsyncs: 1 },
+  rename: { calls: 14, fsyncs: 2 },
+  delete: { calls: 16, fsyncs: 1 },
 };
 
 /** The command that serves an empty directory under strace, which does not see what goes through io_uring. */

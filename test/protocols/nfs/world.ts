@@ -35,6 +35,8 @@ export class NfsWorld extends World {
   clusterUid = "0".repeat(32);
   /** False: as in a cluster of version 10. */
   keepsClientRecords = true;
+  /** The read barrier of all nodes. */
+  catchesUp = async () => true;
   /** Whether new connections come from a port below 1024. */
   isPrivileged = true;
   rights: (principal: string, share: string) => ShareRight = () => "write";
@@ -87,6 +89,8 @@ export class NfsWorld extends World {
       shares: () => ["demo", "other"],
       clusterUid: () => this.clusterUid,
       revision: () => this.revision,
+      catchesUp: () => this.catchesUp(),
+      isSoleWriter: (use, revision) => this.coordinator.state.isSoleWriter(use, revision),
       keepsClientRecords: () =>
         this.keepsClientRecords && supports(this.coordinator.state.cluster(), "clientRecords"),
       stateMs: limits.nfsStateMs,

@@ -2,6 +2,7 @@ import { access } from "../../../wire/access.js";
 import { fromBigInt, type v1 } from "../../../wire/index.js";
 import {
   Attribute,
+  changeOf,
   type Described,
   isSizeAndTimes,
   needsSpace,
@@ -15,7 +16,7 @@ import {
 } from "../attributes.js";
 import type { Compound, Operation } from "../compound.js";
 import { type NfsFile, PSEUDO_ROOT, type ShareFile } from "../filehandles.js";
-import { atPath, infoOf, sizeAndTimesOf, statOf } from "../files.js";
+import { atPath, directoryOf, infoOf, sizeAndTimesOf, statOf } from "../files.js";
 import { digestOf } from "../ids.js";
 import { NfsError } from "../wire/status.js";
 import { type XdrReader, XdrWriter } from "../wire/xdr.js";
@@ -51,8 +52,18 @@ function pseudoRootInfo({ exports }: Compound): v1.IFileInfo {
 
 export const getattr: Operation = async (compound, args, result) => {
   const bits = readable(readBitmap(args));
-  writeAttributes(result, bits, await describe(compound, compound.file, bits));
+  const described = await describe(compound, compound.file, bits);
+  const isTracked = described.info.directory && bits.includes(Attribute.change);
+  writeAttributes(result, bits, isTracked ? await withShownChange(compound, described) : described);
 };
+
+async function withShownChange(compound: Compound, described: Described): Promise<Described> {
+  const { file, info } = described;
+  const directory = file === PSEUDO_ROOT ? null : await directoryOf(compound, file);
+  if (directory === null) return described;
+  const change = await compound.client.directories.read(directory, changeOf(info), compound.began);
+  return { ...described, info: { ...info, posix: { ...info.posix, change: fromBigInt(change) } } };
+}
 
 async function isSame(compound: Compound, args: XdrReader): Promise<boolean> {
   const [asked, values] = [readBitmap(args), args.opaque()];

@@ -3,9 +3,10 @@ import { ErrorCode } from "../../../wire/errors.js";
 import type { v1 } from "../../../wire/index.js";
 import { limits } from "../../../wire/limits.js";
 import { AT_CREATE, readSettings, type Settings, writeBitmap } from "../attributes.js";
+import { type ChangeInfo, notAtomic } from "../change-info.js";
 import type { Compound, Operation } from "../compound.js";
 import { PSEUDO_ROOT, type ShareFile } from "../filehandles.js";
-import { atEntry, atPath, entryOf, infoOf, lookUp, readName } from "../files.js";
+import { atEntry, atPath, directoryOf, entryOf, infoOf, lookUp, readName } from "../files.js";
 import { Unanswered } from "../model.js";
 import { FileType } from "../wire/opcodes.js";
 import { hasCode, NfsError } from "../wire/status.js";
@@ -45,13 +46,16 @@ export async function afterwards<T>(read: Promise<T>): Promise<T | null> {
   }
 }
 
-/** change_info4. It is not atomic, so the value before tells nothing, except that Linux takes a difference for a create. */
-export function writeChangeInfo({ server }: Compound, result: XdrWriter): void {
-  const after = server.node.changeAttributeNow();
-  result
-    .bool(false)
-    .u64(after - 1n)
-    .u64(after);
+/** Call it once for each change of the directory. A retry may not have looked at the directory's path. */
+export async function changeInfoOf(compound: Compound, directory: ShareFile): Promise<ChangeInfo> {
+  const { server, client, sequence } = compound;
+  const found = await directoryOf(compound, directory);
+  const info = found === null ? notAtomic(server) : client.directories.changed(found);
+  return sequence?.attempt === "new" ? info : { ...info, atomic: false };
+}
+
+export function writeChangeInfo(result: XdrWriter, { atomic, before, after }: ChangeInfo): void {
+  result.bool(atomic).u64(before).u64(after);
 }
 
 export const create: Operation = async (compound, args, result) => {
@@ -68,7 +72,7 @@ export const create: Operation = async (compound, args, result) => {
   const file = done?.created
     ? entryOf(compound, directory, name, done.created)
     : await lookUp(compound, directory, name);
-  writeChangeInfo(compound, result);
+  writeChangeInfo(result, await changeInfoOf(compound, directory));
   compound.current = { file };
   writeBitmap(result, bitsAtCreate(settings));
 };
@@ -113,7 +117,7 @@ export const remove: Operation = async (compound, args, result) => {
       }),
     ),
   );
-  writeChangeInfo(compound, result);
+  writeChangeInfo(result, await changeInfoOf(compound, directory));
 };
 
 /** The saved filehandle, which has to be of the same share as the current one. */
@@ -141,9 +145,9 @@ export const rename: Operation = async (compound, args, result) => {
   // The client keeps the file's handle, which has to lead to the new name.
   if (done?.renamedFileId) entryOf(compound, to, newName, { fileId: done.renamedFileId });
   else await afterwards(lookUp(compound, to, newName));
-  // Of the old directory, and of the new one.
-  writeChangeInfo(compound, result);
-  writeChangeInfo(compound, result);
+  const source = await changeInfoOf(compound, from);
+  writeChangeInfo(result, source);
+  writeChangeInfo(result, from.fileId === to.fileId ? source : await changeInfoOf(compound, to));
 };
 
 export const link: Operation = async (compound, args, result) => {
@@ -159,6 +163,6 @@ export const link: Operation = async (compound, args, result) => {
     ),
   );
   const linked = await afterwards(lookUp(compound, directory, name));
-  writeChangeInfo(compound, result);
+  writeChangeInfo(result, await changeInfoOf(compound, directory));
   if (linked?.fileId === file.fileId) file.info = linked.info;
 };

@@ -20,7 +20,7 @@ import { digestOf, KEY_BYTES, type Stateid, writeStateid } from "../ids.js";
 import { NfsError, nfsErrorOf } from "../wire/status.js";
 import type { XdrReader, XdrWriter } from "../wire/xdr.js";
 import { setAttributes } from "./attributes.js";
-import { afterwards, bitsAtCreate, labelsOf, writeChangeInfo } from "./names.js";
+import { afterwards, bitsAtCreate, changeInfoOf, labelsOf, writeChangeInfo } from "./names.js";
 import { readOwnStateid } from "./stateids.js";
 
 export const OPEN4_SHARE_READ = 1;
@@ -130,10 +130,10 @@ export const open: Operation = async (compound, args, result) => {
   const stateid = writeOpenStateid(compound, result, reply);
   if (stateid.seqid === 1 && compound.sequence?.attempt === "new")
     compound.client.lockStateids.opened(stateid.open);
-  if (isNew) writeChangeInfo(compound, result);
+  if (isNew) writeChangeInfo(result, await changeInfoOf(compound, current));
   else {
     const change = creates ? changeOf((await afterwards(infoOf(compound, current))) ?? {}) : 0n;
-    result.bool(false).u64(change).u64(change);
+    writeChangeInfo(result, { atomic: false, before: change, after: change });
   }
   result.u32(OPEN4_RESULT_LOCKTYPE_POSIX | OPEN4_RESULT_PRESERVE_UNLINKED);
   writeBitmap(result, bits).u32(OPEN_DELEGATE_NONE);
