@@ -46,7 +46,7 @@ import { checkKind, linkRejected, PosixWalk } from "./posix-walk.js";
 import { isServed, servedName, servedNames } from "./served-names.js";
 import type { SnapshotPattern } from "./snapshot-pattern.js";
 import { SnapshotGuard, snapshotName } from "./snapshots.js";
-import { isSpecial, makeSpecialFile, setOwner, withOwner } from "./special-files.js";
+import { isSpecial, makeSpecialFile, setOwner, updateChangeTime, withOwner } from "./special-files.js";
 import { StatReader } from "./stat-reader.js";
 import { StatThread } from "./stat-thread.js";
 import { withoutBirth } from "../wire/file-ids.js";
@@ -251,6 +251,7 @@ export class PosixVfs implements Vfs {
       if (setsTimes) await setTimesIfOwner(name, () => this.setTimes(name, attributes));
       // Last, since the storage may have rounded the time.
       if (attributes.archived) await this.extended?.change(name, { archived: await versionAt(name) });
+      if (this.reader.ctimeMissesAttributes && !isForeign(stats)) await updateChangeTime(name, stats);
       await this.syncNamed(name, what);
     };
     return this.pinned(path, what, set, labels !== undefined);

@@ -108,7 +108,7 @@ export async function setOwner(
 }
 
 /** Clients notice a new owner by the ctime. Network storage ignores a chown that names no id, but only the owner may name one. */
-function updateChangeTime(name: string, { uid }: BigIntStats): Promise<void> {
+export function updateChangeTime(name: string, { uid }: BigIntStats): Promise<void> {
   return chown(name, Number(uid), -1).catch((error: unknown) => {
     if (errnoOf(error) !== "EPERM") throw error;
     return chown(name, -1, -1);

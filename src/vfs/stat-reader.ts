@@ -32,6 +32,8 @@ export interface Described {
 const NONE: Attributes = { dosInfo: NO_DOS_INFO, labels: {} };
 
 export class StatReader {
+  /** GlusterFS keeps a ctime of its own, which a change of an extended attribute does not raise. */
+  readonly ctimeMissesAttributes: boolean;
   private readonly cache: AttributeCache<Attributes> | null;
 
   constructor(
@@ -39,8 +41,8 @@ export class StatReader {
     private readonly device: bigint,
     mount: Mount | null,
   ) {
-    // GlusterFS keeps a ctime of its own, which a change of an extended attribute need not raise.
-    this.cache = mount?.type === "fuse.glusterfs" ? null : new AttributeCache(realClock);
+    this.ctimeMissesAttributes = mount?.type === "fuse.glusterfs";
+    this.cache = this.ctimeMissesAttributes ? null : new AttributeCache(realClock);
   }
 
   /** `name` is the one by which system calls reach `path`. Throws unless the share serves the file. */

@@ -25,8 +25,10 @@ function ownerCase(lab: () => Lab): void {
             WITHIN_MS,
             async () => (await seen()).change === (await seen()).change,
           );
+          const { change } = await seen();
           await a.as(0).on(fh, ops.setattr({ owner }));
           assert.equal((await seen()).owner, owner);
+          assert.notEqual((await seen()).change, change);
         }
     } finally {
       await Promise.all([a.disconnect(), b.disconnect()]);
