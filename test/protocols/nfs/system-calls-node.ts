@@ -43,13 +43,14 @@ async function untilIdle(): Promise<void> {
   await until("all is closed", WITHIN_MS, () => openBelow(`${root}/top`).length === 0);
 }
 
+const filehandles = new Map<string, Buffer>();
 const lookUp = async (name: string) =>
   (await client.must(ops.putfh(directory), ops.lookup(name), ops.getfh, ops.getattr))[2];
 
 /** No other client changes the directory, so Linux keeps its names and its access (`change-info.ts`). */
 const OPERATIONS: Readonly<Record<string, (name: string) => Promise<void>>> = {
   async create(name) {
-    await client.put(name, "x".repeat(4096), directory);
+    filehandles.set(name, await client.put(name, "x".repeat(4096), directory));
   },
   async read(name) {
     const fh = await lookUp(name);
@@ -66,6 +67,8 @@ const OPERATIONS: Readonly<Record<string, (name: string) => Promise<void>>> = {
     await client.must(...client.renaming(directory, name, directory, `${name}.old`));
   },
   async delete(name) {
+    // The rename has made Linux doubt the file's attributes.
+    await client.on(filehandles.get(name) as Buffer, ops.getattr);
     await client.on(directory, ops.remove(`${name}.old`));
   },
 };

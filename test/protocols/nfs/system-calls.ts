@@ -8,7 +8,7 @@ const BUDGETS = {
   create: { calls: 27, fsyncs: 4 },
   read: { calls: 18, fsyncs: 0 },
   rename: { calls: 14, fsyncs: 2 },
-  delete: { calls: 16, fsyncs: 1 },
+  delete: { calls: 20, fsyncs: 1 },
 };
 
 /** The command that serves an empty directory under strace, which does not see what goes through io_uring. */
