@@ -11,6 +11,8 @@ import { Writer, writerRepeating } from "./writer.js";
 
 /** At n1 and at n2. */
 const ADDRESSES = VIRTUAL_IPS.slice(0, 2);
+/** Linux itself waits 1 s and 3 s before it connects again. */
+const [NFS_MS_MAX, SMB_MS_MAX] = [1_500, 3_500];
 
 describe("Linux 6.1 with mounts at two virtual IPs", function () {
   this.timeout(900_000);
@@ -73,7 +75,10 @@ describe("Linux 6.1 with mounts at two virtual IPs", function () {
       for (const { name, acknowledged, longestMs } of writers) {
         assert.ok(readFileSync(onStorage(lab(), name), "utf8").startsWith(acknowledged), name);
         assert.ok(locks.includes(`/${name}`), `${name} has no lock`);
-        assert.ok(longestMs < 10_000, `${name} has waited for a timeout`);
+        assert.ok(
+          longestMs <= (name.startsWith("nfs") ? NFS_MS_MAX : SMB_MS_MAX),
+          `${name} has waited too long`,
+        );
       }
     });
 

@@ -6,8 +6,12 @@ import { useDeployment } from "../../lab/mocha.js";
 import { EVEN, type Pauses, Scene } from "./scene.js";
 
 const all = (ms: number): Pauses => ({ smb: ms, nfs: ms, dav: ms });
-/** The SMB client repeats a refused connection after 50 ms, and a pause includes the 100 ms between two writes. */
-const MOVE: Pauses = { smb: 650, nfs: 1_500, dav: 1_500 };
+/**
+ * Eighteen writers saturate two cores, and a PUT then takes over a second. So these bounds show only that no client waits for a
+ * timeout. test/kernel/virtual-ips holds the pauses of Linux's clients.
+ */
+const MOVE: Pauses = { smb: 2_000, nfs: 2_000, dav: 3_000 };
+const UNMOVED: Pauses = { smb: 1_000, nfs: 1_000, dav: 3_000 };
 
 describe("six virtual IPs in the manual's deployment on CephFS", function () {
   this.timeout(900_000);
@@ -22,7 +26,7 @@ describe("six virtual IPs in the manual's deployment on CephFS", function () {
     change: () => unknown,
     spread: Record<string, number>,
     own: Pauses,
-    others = all(1_000),
+    others = UNMOVED,
   ) {
     const before = holders;
     holders = await scene.through(async () => {
@@ -92,7 +96,8 @@ describe("six virtual IPs in the manual's deployment on CephFS", function () {
       victim.freeze();
       return victim.cable("down");
     };
-    await measure("dead host", die, { n2: 3, n3: 3 }, all(8_000), all(2_000));
+    // A WebDAV lock stays at its node when its address moves, so it may be at the dead one.
+    await measure("dead host", die, { n2: 3, n3: 3 }, all(8_000), { ...UNMOVED, dav: 8_000 });
   });
 
   it("no handle, lock or byte is lost", () => scene.assertNothingLost());
