@@ -106,7 +106,7 @@ const virtual = queueOf("virtual");
 const idleLane = work(virtual, { idle: true });
 await stage("parallel", inLanes(2, queueOf("parallel")));
 await stage("serial", () => work(queueOf("serial")));
-await stage("tolerant", inLanes(3, queueOf("tolerant")));
+await stage("tolerant", inLanes(2, queueOf("tolerant")));
 await stage("rest of virtual", () => Promise.all([idleLane, work(virtual)]));
 await stage("alone", () => work(queueOf("alone")));
 

@@ -9,7 +9,7 @@ export type Tier = "fast" | "slow" | "soak";
 /**
  * - `parallel`: two at a time, which fills two cores.
  * - `serial`: chaos runs and labs, one at a time.
- * - `tolerant`: tests that wait much and tolerate load, three at a time.
+ * - `tolerant`: tests that tolerate load, two at a time. They come when the guests' kernels have been downloaded.
  * - `virtual`: simulations in virtual time, whose results do not depend on the load. They run at idle priority beside those stages.
  * - `alone`: has the machine to itself.
  */

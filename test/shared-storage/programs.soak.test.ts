@@ -8,7 +8,6 @@ import { useLab } from "../lab/mocha.js";
 import type { LabNode } from "../lab/node.js";
 import { TcpSmbClient } from "../lab/smb.js";
 import { must, writeRequest } from "../protocols/smb/requests.js";
-import { itInSoak, repeats } from "../soak.js";
 import { until } from "../until.js";
 import { fenced } from "./fences.js";
 import { CALL_MS } from "./main-job/job.js";
@@ -26,7 +25,7 @@ import { virtualDisk } from "./programs/virtual-disk.js";
 const FILE_WRITE_THROUGH = 0x2;
 const PROGRAMS = { logWriter, database, virtualDisk, robocopy, officeSave, finder };
 /** Of each program, before the kill and after it. */
-const ROUNDS = repeats(2, 20);
+const ROUNDS = 20;
 /** The watchdog reports a kill whatever the lease is. A long one lets a node be traced or stopped on a busy machine. */
 const TIMING = { leaseMs: 6_000, leaseMarginMs: 600, leaseHeartbeatMs: 500 };
 
@@ -152,7 +151,7 @@ describe("Windows programs and a Mac on CephFS, as scripts: nothing is lost or d
     }
   });
 
-  itInSoak("while their node, which leads, is killed", () => throughKill(lab(), "normal"));
+  it("while their node, which leads, is killed", () => throughKill(lab(), "normal"));
 
   it("while their node, which leads, is killed, with slow commits", () => throughKill(lab(), "slow"));
 });
