@@ -69,6 +69,10 @@ export class OneNode {
       const { level, clusterLevel } = await this.state();
       return clusterLevel === level;
     });
+    await until("the settings of its shares are in the log", WITHIN_MS, async () => {
+      const { errors } = await this.state();
+      return !errors?.some((text) => text.includes("which started later"));
+    });
   }
 
   /** Writes the configuration, and has a running node read it. */
