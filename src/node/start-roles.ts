@@ -200,8 +200,16 @@ async function startFileNode(
   let stopped = false;
   /** Sessions that were given away, with a client that went there. */
   let given: readonly number[] = [];
+  /** Until then, other settings in the log are older than this node's, and no conflict. */
+  let areSettingsCommitted = false;
   /** The file's settings count for the cluster as they were at the start. */
-  const atStart = { ...parts, config: { ...config, shares: [...parts.rights.sharesInFile] } };
+  const atStart = {
+    ...parts,
+    config: { ...config, shares: [...parts.rights.sharesInFile] },
+    settingsCommitted() {
+      areSettingsCommitted = true;
+    },
+  };
   const network = new GrpcHeartbeats(runtime, parts.security, {
     name: config.name,
     heartbeat: (request) => coordinator.heartbeat(request),
@@ -346,7 +354,7 @@ async function startFileNode(
       ...parts.fenceProblems(),
       ...served.doubts,
       ...lease.doubts,
-      ...settingDoubts(atStart),
+      ...(areSettingsCommitted ? settingDoubts(atStart) : []),
     ],
     stuckOperations: () => stuckEffects(fileNode.core).problems,
     notes: () => fence?.notes() ?? [],

@@ -99,7 +99,7 @@ export function monitorFactory(parts: ShareParts): (share: Share) => ShareMonito
  * False: the node was stopped meanwhile.
  */
 export async function startShares(
-  parts: ShareParts,
+  parts: ShareParts & { settingsCommitted(): void },
   shares: Pick<ServedShares, "begin" | "all">,
   stopped: () => boolean,
 ): Promise<boolean> {
@@ -111,7 +111,7 @@ export async function startShares(
     if (known !== null) break;
     await sleep(runtime.scheduler, RETRY_MS);
   }
-  void defineShares(parts, stopped);
+  void defineShares(parts, stopped).then(() => parts.settingsCommitted());
   if (!(await hasExactTimes()))
     runtime.log.warn(
       { next: "npm install --include=optional" },

@@ -66,12 +66,13 @@ export class OneNode {
       ),
     );
     await until("the cluster version is raised", WITHIN_MS, async () => {
-      const { level, clusterLevel } = await this.state();
+      const { level, clusterLevel, errors } = await this.state();
+      assert.doesNotMatch(
+        String(errors),
+        /differ on another node/,
+        "a single node has no other to differ from",
+      );
       return clusterLevel === level;
-    });
-    await until("the settings of its shares are in the log", WITHIN_MS, async () => {
-      const { errors } = await this.state();
-      return !errors?.some((text) => text.includes("which started later"));
     });
   }
 
