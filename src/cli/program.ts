@@ -1,5 +1,5 @@
 import { Command } from "commander";
-import { version } from "../runtime/version.js";
+import { build, version } from "../runtime/version.js";
 import { completionFor, shells } from "./completion.js";
 import { printable } from "../wire/format.js";
 import { addMoves, addOperations, addSchedule } from "./program/changes.js";
@@ -37,7 +37,7 @@ export function buildProgram(): Command {
     .description(
       "Clustered file server and failover coordinator: open files, locks and leases survive the failure of a node.",
     )
-    .version(version, "-V, --version", "print the version")
+    .version(build, "-V, --version", "print the version with its build")
     .option("--endpoints <list>", "nodes to contact, host:port,host:port (or HOLDFAST_ENDPOINTS)")
     .option("-o, --output <format>", "table, wide, json or yaml", "table")
     .option(

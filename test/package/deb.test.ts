@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { basename, join } from "node:path";
-import { version } from "../../src/runtime/version.js";
+import { build, version } from "../../src/runtime/version.js";
 import { isInstalled } from "../lab/processes.js";
 import { sharedDeb } from "./deb.js";
 import { freeBasePort, needRegistry, newDirectory, NEWEST_NODE, root, succeed, Up } from "./npm.js";
@@ -125,7 +125,8 @@ describe("the Debian package", function () {
   });
 
   it("runs a cluster and makes a debug bundle, without another Node.js", async () => {
-    assert.equal(await holdfast("--version"), `${version}\n`);
+    assert.equal(await holdfast("--version"), `${build}\n`);
+    assert.equal(await holdfast("version"), `${version}\n`);
     const port = await freeBasePort();
     const up = new Up(directory, "env", alone("up", "--base-port", String(port)));
     try {

@@ -141,7 +141,7 @@ describe("an installation in an empty project", function () {
     const installed = (name: string) => contentOf(join(directory, name, "node_modules", "holdfast"));
     assert.deepEqual(installed("url"), installed("tarball"));
     const said = await succeed(project, "npx", "--no-install", "holdfast", "--version");
-    assert.match(said, /^\d+\.\d+\.\d+\n$/);
+    assert.match(said, /^\d+\.\d+\.\d+\+[0-9a-f]{8}\n$/);
   });
 
   it("without optional packages: a small client, which says what nodes need", async () => {
