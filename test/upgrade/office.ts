@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { parse, stringify } from "yaml";
 import type { Session } from "../../src/client/index.js";
+import { FileType } from "../../src/protocols/nfs/wire/opcodes.js";
 import { freePorts, type TestCluster } from "../integration/cluster.js";
 import { NfsTalker, overTcp } from "../protocols/nfs/client.js";
 import * as ops from "../protocols/nfs/operations.js";
@@ -12,12 +13,22 @@ import { type Plain, plain } from "./recorded.js";
 import type { ClientLibrary } from "./work.js";
 
 const PASSWORD = "pass wörd";
-/** The first cluster versions with users in the cluster, with ACLs, groups and streams, and with NFS. */
+/** The first cluster versions with users in the cluster, with ACLs, groups and streams, with NFS, and with modes. */
 const CLUSTER_USERS = 4;
 const ACLS = 5;
 const NFS = 10;
+const MODES = 11;
 const STREAM = "demo:/plan.txt/.holdfast-streams/Zone.Identifier";
 const PROPERTY = '<z:colour xmlns:z="urn:example">grün</z:colour>';
+/** On the share with modes. Anna's uid and the gid of sales are in the users file, and dora's uid is in the cluster. */
+const HOME_FILES = {
+  "anna.txt": { mode: 0o600, owner: "2001", group: "0" },
+  "dora.txt": { mode: 0o600, owner: "2004", group: "0" },
+  "sales.txt": { mode: 0o640, owner: "0", group: "3000" },
+};
+
+/** The directories of the shares, below the cluster's. */
+export const shareDirectories = (version: number) => (version < MODES ? ["share"] : ["share", "home"]);
 
 /** Runs a command of some program with this input, and returns what it printed. */
 export type Command = (args: readonly string[], input?: string) => string;
@@ -42,7 +53,13 @@ export class Office {
       const settings = parse(readFileSync(config, "utf8")) as { shares: object[] };
       const more = version < ACLS ? {} : { acls: true, streams: true };
       const exported = version < NFS ? {} : { nfs: [{ from: "127.0.0.1", as: "user:anna" }] };
-      const shares = settings.shares.map((share) => ({ ...share, ...more, ...exported }));
+      const shares: object[] = settings.shares.map((share) => ({ ...share, ...more, ...exported }));
+      if (version >= MODES) {
+        const path = join(cluster.folder, "home");
+        mkdirSync(path, { recursive: true, mode: 0o700 });
+        const nfs = [{ from: "127.0.0.1", squash: "none", secure: false }];
+        shares.push({ name: "home", path, adopt: "always", modes: true, nfs });
+      }
       const listeners = {
         smb: { listen: `127.0.0.1:${smbPort}` },
         dav: { listen: `127.0.0.1:${davPort}` },
@@ -64,6 +81,10 @@ export class Office {
       users("group", "anna", "sales");
       users("sid", "ben", "S-1-5-21-1-2-3-1104");
     }
+    if (this.version >= MODES) {
+      users("ids", "anna", "2001:100");
+      users("gid", "sales", "3000");
+    }
     return users("token", "anna", "phone").trim();
   }
 
@@ -83,16 +104,26 @@ export class Office {
     await this.smb("anna", `setmode plan.txt +hs; setmode sales +h; utimes plan.txt ${times}`);
     const update = `<propertyupdate xmlns="DAV:"><set><prop>${PROPERTY}</prop></set></propertyupdate>`;
     for (const path of ["plan.txt", "sales/"])
-      assert.equal((await this.dav("anna", PASSWORD, "PROPPATCH", path, update)).status, 207);
+      assert.equal((await this.dav("anna", PASSWORD, "PROPPATCH", `demo/${path}`, update)).status, 207);
     if (this.version < ACLS) return;
     const allowed = ["group:sales=modify", "anonymous=full"].flatMap((entry) => ["--allow", entry]);
     command(["files", "acl", "demo:/sales", "--inherit", "off", ...allowed]);
     command(["files", "acl", "demo:/plan.txt", "--deny", "ben=read"]);
     if (this.version < NFS) return;
-    await this.withMount("maker", async (mount) => {
+    await this.withMount("maker", "demo", async (mount) => {
       await mount.on(await mount.put("tool", "text"), ops.setattr({ mode: 0o4750, owner: "7", group: "8" }));
       await mount.on(await mount.mkdir("team"), ops.setattr({ mode: 0o2575, group: "9" }));
       await mount.on(mount.root, ops.symlink("link", "tool"));
+    });
+    if (this.version < MODES) return;
+    command(["users", "ids", "dora", "2004:100"]);
+    await this.withMount("home-maker", "home", async (mount) => {
+      await mount.as(0).on(mount.root, ops.setattr({ mode: 0o1777, owner: "0", group: "0" }));
+      for (const [name, labels] of Object.entries(HOME_FILES))
+        await mount.on(await mount.put(name, "text"), ops.setattr(labels));
+      await mount.as(2001, 100).on(mount.root, ops.symlink("link", "anna.txt"));
+      await mount.on(mount.root, ops.mknod("fifo", FileType.NF4FIFO));
+      await mount.on(mount.root, ops.mknod("socket", FileType.NF4SOCK));
     });
   }
 
@@ -112,30 +143,45 @@ export class Office {
     });
     const find = '<propfind xmlns="DAV:"><prop><colour xmlns="urn:example"/></prop></propfind>';
     for (const path of ["plan.txt", "sales/"]) {
-      const { text } = await this.dav("anna", PASSWORD, "PROPFIND", path, find);
+      const { text } = await this.dav("anna", PASSWORD, "PROPFIND", `demo/${path}`, find);
       seen[`property of ${path}`] = /colour[^>]*>([^<]+)</.exec(text)?.[1];
     }
     for (const path of ["plan.txt", "sales/pay.txt"])
       for (const user of ["anna", "ben", "carl", "dora"])
-        seen[`${user} gets ${path}`] = (await this.dav(user, PASSWORD, "GET", path)).status;
-    seen["with the token"] = (await this.dav("anna", token, "GET", "sales/pay.txt")).text;
+        seen[`${user} gets ${path}`] = (await this.dav(user, PASSWORD, "GET", `demo/${path}`)).status;
+    seen["with the token"] = (await this.dav("anna", token, "GET", "demo/sales/pay.txt")).text;
     for (const user of this.version < CLUSTER_USERS ? ["anna"] : ["anna", "dora"])
       seen[`${user} over SMB`] = await this.smb(user, "get final.txt -");
     if (this.version >= NFS)
-      await this.withMount("reader", async (mount) => {
+      await this.withMount("reader", "demo", async (mount) => {
         for (const name of ["tool", "team"]) {
           const [, , shown] = await mount.must(ops.putfh(mount.root), ops.lookup(name), ops.getattr);
           seen[`${name} over NFS`] = [shown.mode, shown.owner, shown.owner_group];
         }
         [, , seen["link"]] = await mount.must(ops.putfh(mount.root), ops.lookup("link"), ops.readlink);
       });
+    if (this.version >= MODES) {
+      for (const name of Object.keys(HOME_FILES))
+        for (const user of ["anna", "dora"])
+          seen[`${user} gets home/${name}`] = (await this.dav(user, PASSWORD, "GET", `home/${name}`)).status;
+      await this.withMount("home-reader", "home", async (mount) => {
+        for (const name of ["", ...Object.keys(HOME_FILES), "link", "fifo", "socket"]) {
+          const shown = await mount.on(name === "" ? mount.root : await mount.lookUp(name), ops.getattr);
+          seen[`home/${name} over NFS`] = [shown.type, shown.mode, shown.owner, shown.owner_group];
+        }
+      });
+    }
     return plain(seen) as Plain;
   }
 
-  private async withMount(host: string, use: (mount: NfsTalker) => Promise<void>): Promise<void> {
+  private async withMount(
+    host: string,
+    share: string,
+    use: (mount: NfsTalker) => Promise<void>,
+  ): Promise<void> {
     const mount = new NfsTalker(() => overTcp(this.nfsPort), host);
     try {
-      await use(await mount.mount());
+      await use(await mount.mount(share));
     } finally {
       await mount.disconnect();
     }
@@ -153,7 +199,7 @@ export class Office {
   private async dav(user: string, password: string, method: string, path: string, body?: string) {
     const authorization = `Basic ${Buffer.from(`${user}:${password}`).toString("base64")}`;
     const headers = { authorization, depth: "0", "content-type": "application/xml" };
-    const url = `http://127.0.0.1:${this.davPort}/demo/${path}`;
+    const url = `http://127.0.0.1:${this.davPort}/${path}`;
     const response = await fetch(url, { method, headers, body: body ?? null });
     return { status: response.status, text: await response.text() };
   }

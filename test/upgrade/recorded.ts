@@ -20,7 +20,7 @@ export function recordingOf(commit: string) {
     directory,
     /** `RecordedLogs`. */
     logs: join(directory, "logs.json.gz"),
-    /** A `Tree` with a member's data directory `n1`, and `snapshot`, `users` and `share`. */
+    /** A `Tree` with a member's data directory `n1`, and `snapshot`, `users` and the shares. */
     files: join(directory, "files.json.gz"),
     /** `Expected`. */
     expected: join(directory, "expected.json"),

@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import * as present from "../../src/client/index.js";
 import { run, TestCluster } from "../integration/cluster.js";
-import { Office } from "./office.js";
+import { Office, shareDirectories } from "./office.js";
 import { expectedOf, type Plain, readCompressed, recordedReleases, recordingOf } from "./recorded.js";
 import { type Tree, writeTree } from "./tree.js";
 
@@ -22,7 +22,8 @@ for (const commit of recordedReleases())
       cluster = await TestCluster.create(1, { leaseMs: 10_000 });
       file = join(cluster.folder, "snapshot");
       const files = readCompressed<Tree>(recordingOf(commit).files);
-      for (const top of ["snapshot", "users", "share"]) await writeTree(files, top, cluster.folder);
+      for (const top of ["snapshot", "users", ...shareDirectories(version)])
+        await writeTree(files, top, cluster.folder);
     });
     after(() => cluster?.destroy());
 
@@ -31,7 +32,7 @@ for (const commit of recordedReleases())
       for (const [key, value] of Object.entries(snapshot)) assert.deepEqual(status[key], value, key);
     });
 
-    it("lets the same users in, and shows the same attributes, properties, ACLs and streams", async () => {
+    it("lets the same users in, and shows the same attributes, properties, ACLs, streams and owners", async () => {
       const office = await Office.of(cluster, version);
       const restored = await run([
         "snapshot",

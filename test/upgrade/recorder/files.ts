@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { askAny } from "../../../src/admin/ask.js";
 import { TestCluster, until } from "../../integration/cluster.js";
 import { readDirectory } from "../directory.js";
-import { type Command, Office } from "../office.js";
+import { type Command, Office, shareDirectories } from "../office.js";
 import { type Expected, type Listed, type Plain, plain, recordingOf, writeCompressed } from "../recorded.js";
 import { moduleOf } from "../release-program.js";
 import { readTree } from "../tree.js";
@@ -54,7 +54,8 @@ export async function recordFiles(commit: string, program: string): Promise<void
     await cluster.kill("n1");
     const { file: _, ...snapshot } = JSON.parse(command(["snapshot", "status", file, "-o", "json"])) as Plain;
     const recording = recordingOf(commit);
-    writeCompressed(recording.files, await readTree(cluster.folder, ["n1/db", "snapshot", "users", "share"]));
+    const tops = ["n1/db", "snapshot", "users", ...shareDirectories(version)];
+    writeCompressed(recording.files, await readTree(cluster.folder, tops));
     const { entries, applied, state } = await readDirectory(cluster.node("n1").data, storage);
     const stored = { entries: entries.length, applied, records: state.size };
     const expected: Expected = { version, stored, listed, snapshot, token, seen };

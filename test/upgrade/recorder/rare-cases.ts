@@ -36,6 +36,34 @@ describe("rare cases", () => {
     world.run({ noteConnection: { fence: world.fence(client) } });
   });
 
+  // Logs are chosen by the code that they reach, and a field that is only stored reaches none. The client record keeps this one.
+  it("a client record, and the fields that cluster version 11 stores", () => {
+    const world = new World({ level: 11 });
+    const client = world.client("anna", "n1", { posix: true, clientAddress: "192.0.2.7" });
+    for (const bytes of [8, limits.clientRecordBytesMax + 1])
+      world.run({ setClientRecord: { fence: world.fence(client), record: new Uint8Array(bytes).fill(1) } });
+    world.run({ setMember: { member: { raftId: 4, name: "n3", learner: true, awaitsVote: true } } });
+    const numbers = { ids: { uid: 2001, gid: 100 }, groups: [{ name: "wheel", gid: 0 }] };
+    const user = { key: "anna", name: "anna", principal: "user:anna", ...numbers };
+    world.run({ setUser: { user, what: "has ids" } });
+    const request = { slot: limits.slotsPerSession, sequence: 1 };
+    const { openHandle } = world.openCommand(client, { request });
+    const labels = v1.PosixAttributes.encode({ mode: 0o640, uid: 2001, gid: 100 }).finish();
+    const error = { code: v1.ErrorCode.DISK_FULL, errno: "EDQUOT" };
+    world.perform(world.run({ openHandle: { ...openHandle, labels } }), error);
+  });
+
+  it("virtual IPs are planned, moved and dropped, and a stale move is rejected", () => {
+    const world = new World({ level: 11 });
+    const [first, second] = [{ address: "192.0.2.10" }, { address: "192.0.2.11" }];
+    world.run({ moveVirtualIps: { moves: [first, second].map((each) => ({ ...each, to: "n1" })) } });
+    const moves = [
+      { ...first, from: "n1", to: "n2" },
+      { ...second, from: "n1", to: "" },
+    ];
+    for (const requestedBy of ["anna", "ben"]) world.run({ moveVirtualIps: { moves, requestedBy } });
+  });
+
   it("a writer sets the sparse attribute", () => {
     const world = new World();
     const client = world.client("anna");
