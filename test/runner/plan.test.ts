@@ -94,7 +94,7 @@ describe("the plan of the tests", () => {
   it("selects by ONLY: areas, directories and files", () => {
     const chosen = (only: string) => select(jobs, only).flatMap((job) => job.files);
     assert.deepEqual(chosen("").sort(), [...FILES].sort());
-    assert.deepEqual(chosen("smb, kernel"), ["kernel/cifs.slow", "protocols/smb/torture.slow"]);
+    assert.deepEqual(chosen("smb, kernel"), ["protocols/smb/torture.slow", "kernel/cifs.slow"]);
     assert.deepEqual(chosen("protocols/"), ["protocols/smb/torture.slow"]);
     assert.deepEqual(chosen("integration/cli"), ["integration/cli"]);
     assert.deepEqual(chosen("test/raft/log.test.ts,raft/long"), ["raft/log", "raft/long.slow"]);

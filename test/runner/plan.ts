@@ -54,6 +54,9 @@ const TOLERANT = [
     (name) => `shared-storage/${name}.slow`,
   ),
   ...["kernel/systemd.slow", "auth/domain.root.slow", "upgrade/releases.slow", "integration/users"],
+  "kernel/nfs/modes.slow",
+  // It does count seconds, but runs a test that differs again.
+  "protocols/smb/torture.slow",
 ];
 /** These assert tight times. */
 const ALONE = [
@@ -85,10 +88,9 @@ const FIRST = [
   ...["filenode", "node", "lint", "storage", "protocols", "torture", "state", "replica", "smoke"],
   ...["filenode/crash", "integration/lifecycle", "integration/failover", "package"],
   ...["integration/cli", "integration/disks", PRODUCT_SIMULATION, "mutants/planted", "torture/torture"],
-  ...["kernel/systemd", "shared-storage/deployment", "auth/domain"],
+  // The many processes of smbtorture run beside the node with the longest lease.
+  ...["kernel/systemd", "protocols/smb/torture", "shared-storage/deployment", "auth/domain"],
 ];
-/** Its many processes disturb the fewest others at the end. */
-const LAST = "protocols/smb/torture";
 
 /** Every test file in the sources of a checkout. */
 export function testFiles(root: string): string[] {
@@ -183,8 +185,7 @@ export function plan(files: readonly string[]): Job[] {
     const key = JSON.stringify(place);
     jobs.set(key, { ...place, files: [...(jobs.get(key)?.files ?? []), file] });
   }
-  const rank = ({ name }: Job) =>
-    FIRST.includes(name) ? FIRST.indexOf(name) : FIRST.length + Number(name === LAST);
+  const rank = ({ name }: Job) => (FIRST.includes(name) ? FIRST.indexOf(name) : FIRST.length);
   return [...programs(), ...jobs.values()].sort((a, b) => rank(a) - rank(b));
 }
 
