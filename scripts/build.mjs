@@ -14,7 +14,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from "node:fs";
-import { dirname, join, relative, sep } from "node:path";
+import { basename, dirname, join, relative, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 import { shorten } from "./shorten.mjs";
 
@@ -111,12 +111,16 @@ function ignoreInternalFiles() {
   for (const file of reached)
     for (const [, target] of readFileSync(file, "utf8").matchAll(/(?:from |import ?\(?)"(\.[^"]+)\.js"/g))
       reached.add(join(dirname(file), `${target}.d.ts`));
-  const declarations = [...reached].map((file) => relative(top, file).replaceAll(sep, "/"));
-  // The declarations of protobufjs are few, and import each other in their own way.
-  const kept = [...declarations, "gen/**", "bundle/*.js", "wire/*.js", "console/page/*.js"];
-  // As exceptions, which are far fewer: npm matches every file against every line.
-  const lines = ["*.js", "*.d.ts", ...kept.map((pattern) => `!/${pattern}`)];
-  writeFileSync(join(top, ".npmignore"), `${lines.join("\n")}\n`);
+  // One list for each directory, because npm matches every file against every line that applies to it.
+  for (const directory of new Set(filesIn(top).map((file) => dirname(file)))) {
+    const name = relative(top, directory).replaceAll(sep, "/");
+    // The declarations of protobufjs are few, and import each other in their own way.
+    if (name.split("/")[0] === "gen") continue;
+    const modules = ["bundle", "wire", "console/page"].includes(name) ? [] : ["/*.js"];
+    const kept = [...reached].filter((file) => dirname(file) === directory);
+    const lines = [...modules, "/*.d.ts", ...kept.map((file) => `!/${basename(file)}`)];
+    writeFileSync(join(directory, ".npmignore"), `${lines.join("\n")}\n`);
+  }
 }
 
 function filesIn(folder) {
