@@ -1,5 +1,5 @@
 import { cpSync, mkdtempSync, readdirSync } from "node:fs";
-import { basename, join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { cached } from "../lab/cache.js";
 import { inMachineNetwork } from "../lab/namespaces.js";
 import { shareBuilds } from "../runner/builds.js";
@@ -18,8 +18,7 @@ async function build(directory: string): Promise<void> {
 
 /** The Debian package of this checkout, built once for all tests of a run. Only the caller may read it. */
 export async function sharedDeb(): Promise<string> {
-  const directory = await cached("deb", build, shareBuilds());
-  return join(directory, ...readdirSync(directory));
+  return fileIn(await cached("deb", build, shareBuilds()));
 }
 
 /** Puts a copy of it into a directory; returns its path. */
@@ -36,24 +35,36 @@ export async function buildDeb(directory: string): Promise<string> {
  */
 export async function installRelease(directory: string): Promise<string> {
   const prefix = join(directory, "npm-prefix");
-  const source = await releaseCheckout(join(directory, "release"));
-  const tarball = (await succeed(directory, "npm", "pack", source, "--silent", "--ignore-scripts")).trim();
+  const tarball = await releaseTarball();
   const flags = ["--global", "--prefix", prefix, "--prefer-offline", "--no-audit", "--no-fund"];
-  await succeed(directory, "sh", "-c", 'umask 022; npm install "$@"', "sh", ...flags, `./${tarball}`);
+  await succeed(directory, "sh", "-c", 'umask 022; npm install "$@"', "sh", ...flags, tarball);
   return prefix;
 }
 
-/** Without the release in its history, this checkout stands in for it. */
-async function releaseCheckout(directory: string): Promise<string> {
+/** The tarball of the latest release, kept beside its program. Without the release in its history, this checkout stands in for it. */
+export async function releaseTarball(): Promise<string> {
+  let program: string;
   try {
-    cpSync(join(releaseProgram(LATEST_RELEASE), "dist", "src"), join(directory, "dist", "src"), {
-      recursive: true,
-    });
+    program = releaseProgram(LATEST_RELEASE);
   } catch (error) {
     if (!(error instanceof NoProgram)) throw error;
     console.log(`      with the tarball of this checkout: ${error.message}`);
-    return root;
+    return fileIn(await cached("tarball", (directory) => pack(root, directory), shareBuilds()));
   }
-  await succeed(root, "sh", "-c", 'git archive "$1" | tar -x -C "$2"', "sh", LATEST_RELEASE, directory);
-  return directory;
+  const packRelease = async (directory: string) => {
+    const source = mkdtempSync(join(shareBuilds(), "release-"));
+    cpSync(join(program, "dist", "src"), join(source, "dist", "src"), { recursive: true });
+    await succeed(root, "sh", "-c", 'git archive "$1" | tar -x -C "$2"', "sh", LATEST_RELEASE, source);
+    await pack(source, directory);
+  };
+  return fileIn(await cached(`tarball-${LATEST_RELEASE}`, packRelease, dirname(program)));
+}
+
+function pack(source: string, directory: string): Promise<string> {
+  return succeed(directory, "npm", "pack", source, "--silent", "--ignore-scripts");
+}
+
+/** The only file of a directory. */
+function fileIn(directory: string): string {
+  return join(directory, ...readdirSync(directory));
 }
