@@ -65,15 +65,11 @@ export class OneNode {
         () => false,
       ),
     );
-    await until("the cluster version is raised", WITHIN_MS, async () => {
-      const { level, clusterLevel, errors } = await this.state();
-      assert.doesNotMatch(
-        String(errors),
-        /differ on another node/,
-        "a single node has no other to differ from",
-      );
-      return clusterLevel === level;
+    const { errors } = await until("the cluster version is raised", WITHIN_MS, async () => {
+      const state = await this.state();
+      return state.clusterLevel === state.level ? state : null;
     });
+    assert.doesNotMatch(String(errors), /differ on another node/);
   }
 
   /** Writes the configuration, and has a running node read it. */
