@@ -4,7 +4,7 @@ import { existsSync, readFileSync, rmSync } from "node:fs";
 import { delimiter, dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { isRoot, serviceDirectory, serviceNode, servicePath, serviceUser } from "../service-user.js";
-import { type Job, MAY_SKIP } from "./plan.js";
+import { type Job, MAY_SKIP, mayAskRegistry } from "./plan.js";
 import { type Ending, runProcess } from "./process.js";
 
 export const root = resolve(fileURLToPath(new URL("../../..", import.meta.url)));
@@ -50,7 +50,7 @@ export async function runJob(job: Job, conditions: Conditions): Promise<Result> 
 
 function environment(job: Job): NodeJS.ProcessEnv {
   // Every Node process parses these at its start, and only a job that may ask the registry needs them.
-  const certificates = job.asCaller ? {} : { NODE_EXTRA_CA_CERTS: undefined };
+  const certificates = mayAskRegistry(job) ? {} : { NODE_EXTRA_CA_CERTS: undefined };
   // ONLY is meant for the runner; some programs that tests start have a setting of that name.
   const settings = { ONLY: undefined, HOLDFAST_TEST_SOAK: job.tier === "soak" ? "1" : undefined };
   return { ...process.env, ...certificates, ...settings, ...job.env };

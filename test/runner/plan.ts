@@ -214,6 +214,10 @@ export function problemsOf(jobs: readonly Job[], files: readonly string[], named
   return problems;
 }
 
+/** It builds or installs a package, or a release. */
+export const mayAskRegistry = ({ area, files }: Job) =>
+  area === "package" || files.some((file) => HOSTS.test(file) || MIXED_PROGRAMS.includes(file));
+
 export const areasOf = (jobs: readonly Job[]) => [...new Set(jobs.map(({ area }) => area))].sort();
 
 /** ONLY names something that the tier does not have. */
