@@ -119,6 +119,16 @@ describe("the keeper of the node lease", () => {
     monitor.stop();
   });
 
+  it("asks at the usual pace while it has no lease, also without sessions", async () => {
+    const { coordinators, monitor, pass } = await setup(undefined, () => false);
+    coordinators.dead.add("c2").add("c3");
+    await pass(1_500);
+    const before = coordinators.heartbeats.length;
+    await pass(3_000);
+    assert.equal(coordinators.heartbeats.length - before, 15);
+    monitor.stop();
+  });
+
   it("loses it one lease less the margin after the majority went silent, and keeps its incarnation", async () => {
     const { coordinators, monitor, pass } = await setup();
     coordinators.dead.add("c2").add("c3");

@@ -238,11 +238,12 @@ export class LeaseKeeper implements NodeLease {
 
   /**
    * A node without sessions renews as rarely as is safe: three times per lease. So it has a lease when a
-   * client comes.
+   * client comes. One without a lease asks at the usual pace, since it is not ready until it has one.
    */
   private pauseMs(): number {
     const { leaseMs, marginMs, heartbeatMs } = this.times;
-    return this.env.inUse?.() === false ? Math.floor((leaseMs - marginMs) / 3) : heartbeatMs;
+    const isIdle = this.env.inUse?.() === false && this.leftMs() > 0;
+    return isIdle ? Math.floor((leaseMs - marginMs) / 3) : heartbeatMs;
   }
 
   private send(nowMs: number): void {
