@@ -188,6 +188,7 @@ describe("moving from Samba", function () {
       lan: "path = /tmp\nallow hosts = 192.0.2. EXCEPT 192.0.2.128/25\nbrowsable = no\nsmb encrypt = required",
       veto: "path = /tmp\nveto files = /*.key/",
       banned: "path = /tmp\ninvalid users = @sales",
+      rooted: "path = /tmp\nwritable = yes\nforce user = anna\nadmin users = ben",
       worm: "path = /tmp\nvfs object = worm",
       own: "path = /home/%U",
       homes: "browsable = no",
@@ -242,6 +243,7 @@ describe("moving from Samba", function () {
     for (const cause of [
       /line 10: .*gone.conf does not exist/,
       /veto is left out: "veto files/,
+      /rooted is left out: "admin users" with "force user"/,
       /listed is left out: its share ACL/,
     ])
       assert.match(stderr, cause);

@@ -36,6 +36,8 @@ export interface UserLists {
   readonly clients: Clients;
 }
 
+const namesSomebody = ({ members, isOpenEnded }: Named) => isOpenEnded || members.length > 0;
+
 /** Throws Untranslatable. */
 export function translateLists(parameters: Parameters, accounts: SambaAccounts, notes: string[]): UserLists {
   const list = (parameter: string) =>
@@ -48,7 +50,7 @@ export function translateLists(parameters: Parameters, accounts: SambaAccounts, 
       return named ?? [];
     });
   // Often only root, who has no Samba account.
-  if (list("invalid users").some(({ members, isOpenEnded }) => isOpenEnded || members.length > 0))
+  if (list("invalid users").some(namesSomebody))
     throw new Untranslatable(`"invalid users = ${parameters.get("invalid users")}" has no equivalent`);
   const valid = listOf(parameters, "valid users").length === 0 ? null : list("valid users");
   if (valid?.length === 0) throw new Untranslatable('"valid users" names no user or group that Samba knows');
@@ -105,6 +107,11 @@ function clientsOf(
   const [, plus, groupName = ""] = /^(\+?)(.*)$/s.exec(textOf(parameters, "force group")) ?? [];
   const group = groupName === "" ? null : (resolveItem(`+${groupName}`, accounts) ?? unusable("force group"));
   if (user && group && plus && !user.sids.includes(group.sid)) unusable("force group");
+  // Samba gives what an administrator creates to root, which keeps the forced user out. An inherited ACL is the same for all creators.
+  if (user !== null && user.uid !== 0 && administrators.some(namesSomebody))
+    throw new Untranslatable(
+      '"admin users" with "force user" has no equivalent: all users would get the new files of administrators',
+    );
   const roots = user === null ? users.filter(({ uid }) => uid === 0) : [];
   return {
     users,
