@@ -68,8 +68,9 @@ describe("a kernel mount of CephFS whose monitor falls silent", function () {
 
   it("goes on once its connection is closed", async () => {
     const script = join(network?.checkout ?? "", "deploy", "close-monitor-connections.sh");
+    // A connection that the kernel has given up earlier can still be closing, and counts too.
     const close = async ({ address }: Host) =>
-      assert.equal(await inGuest(`echo ${address} | sh ${script} /run/monitors`), "closed 1\n");
+      assert.match(await inGuest(`echo ${address} | sh ${script} /run/monitors`), /^closed [1-9]\n$/);
     for (let run = 0; run < 3; run++) assert.ok((await pauseMs(close)) < BY_ITSELF_MS_MIN / 2);
   });
 });

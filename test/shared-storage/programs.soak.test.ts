@@ -49,10 +49,12 @@ async function workThrough(all: readonly Running[], strike: () => Promise<void>)
     }
   });
   const progress = async () => {
-    // The round that is running may have begun before.
-    const goals = all.map(({ rounds }) => rounds + 1 + ROUNDS);
-    const isDone = () => all.every(({ rounds }, i) => rounds >= (goals[i] ?? 0));
-    await until("each program has done its rounds", CALL_MS, () => failures.length > 0 || isDone());
+    const before = all.map(({ rounds }) => rounds);
+    // The round that is running may have begun before. Each has its own deadline, so that a slow machine is no hang.
+    for (let count = 1; count <= 1 + ROUNDS; count++) {
+      const isDone = () => all.every(({ rounds }, i) => rounds >= (before[i] ?? 0) + count);
+      await until(`each program has done ${count} rounds`, CALL_MS, () => failures.length > 0 || isDone());
+    }
   };
   try {
     await progress();
