@@ -262,7 +262,7 @@ describe("the import's guards", function () {
     const share = {
       parameters: new Map(),
       directory: { path: root, root, top: "/", snapshots: null },
-      clients: { users: [], forcedUser: null, forcedGroup: null, administrators: [] },
+      clients: { users: [], forcedUser: null, replacedGroup: null, forcedGroup: null, administrators: [] },
     } as unknown as TakenShare;
     const nothing = () => null;
     const accounts = {

@@ -8,7 +8,7 @@ import { NAMED_RIGHTS } from "../../src/acl/rights.js";
 import { Prng } from "../../src/testing/sim/prng.js";
 import { WellKnownSid } from "../../src/wire/sid.js";
 import { isRoot, SERVICE_ID } from "../service-user.js";
-import { repeats, seedOr } from "../soak.js";
+import { repeats, seedOr, SOAK } from "../soak.js";
 import { type AclNode, outputOf } from "./acl-node.js";
 import {
   type FilesImport,
@@ -20,6 +20,8 @@ import {
 import { probe, type ProbedShare, setAcls } from "./samba-probe.js";
 
 const SHARES = 14;
+/** Their default ACLs restrict a group, name the directory's own group, or let no owner write. */
+const RARE_SEEDS = [114, 115, 116, 118];
 const NAMES = ["anna", "ben", "carl", "dora"];
 /** Samba rejects their right password, each for another reason. */
 const REJECTED: readonly Partial<UnixAccount>[] = [
@@ -163,6 +165,22 @@ function makeShare(dice: Dice, { host, accounts, groups }: World, name: string):
   return { name, path, directories, files, settings: settingsOf(dice) };
 }
 
+/** Chance seldom makes this: modes for the forced user's primary group, which the kernel counts and Samba does not. */
+function makeForcedShare({ host, accounts }: World, name: string): Share {
+  const path = host.mkdir(`${name}/share`);
+  const [directories, files] = [
+    ["a", "b"],
+    ["p", "q", "a/r", "b/s"],
+  ];
+  for (const directory of directories) mkdirSync(join(path, directory));
+  for (const file of files) writeFileSync(join(path, file), file);
+  for (const [entry, mode] of Object.entries({ a: 0o750, b: 0o705, p: 0o640, q: 0o604 })) {
+    chownSync(join(path, entry), 0, accounts[0]?.gid ?? 0);
+    chmodSync(join(path, entry), mode);
+  }
+  return { name, path, directories, files, settings: ["force user = anna", "force group = Sales"] };
+}
+
 const sectionOf = ({ name, path, settings }: Share) => `[${name}]\npath = ${path}\n${settings.join("\n")}\n`;
 
 /** Has Samba store Windows ACLs, through a second share of each tree. Some are outdated by a chmod afterwards. */
@@ -244,12 +262,14 @@ describe("the import, judged against Samba", function () {
   });
 
   const first = seedOr(1);
-  for (let seed = first; seed < first + repeats(1, 40); seed++)
+  const seeds = Array.from({ length: repeats(1, 36) }, (_, i) => first + i);
+  for (const seed of [...(SOAK ? RARE_SEEDS : []), ...seeds])
     it(`gives no user more access, and reports each loss: SEED=${seed}`, async () => {
       const dice = new Dice(seed);
       const made = (world = await makeWorld(dice));
       const { host } = made;
       const shares = Array.from({ length: SHARES }, (_, i) => makeShare(dice, made, `s${i}`));
+      shares.push(makeForcedShare(made, `s${SHARES}`));
       const windows = shares.filter(({ settings }) => settings.includes("vfs objects = acl_xattr"));
       const setup = windows.map(({ name, path, settings }) => ({
         name: `setup-${name}`,
@@ -289,8 +309,14 @@ describe("the import, judged against Samba", function () {
 
       // At Samba too, users may give themselves any access to what they have just created.
       const isOwnFile = (key: string) => /\|(\w+)\|later (read|write|add)\|.*new-(directory-)?\1\b/.test(key);
-      const gained = [...after].filter((key) => !before.has(key) && !isOwnFile(key));
-      const lost = [...before].filter((key) => !after.has(key));
+      // The probe tries the first new files of each directory, which are others where a user could not add one.
+      const isComparable = (key: string) => {
+        const [share, , action = "", path] = key.split("|");
+        const isSampled = [before, after].every((keys) => keys.has(`${share}||sampled|${path}`));
+        return isSampled || !["sampled", "later read", "later write"].includes(action);
+      };
+      const gained = [...after].filter((key) => !before.has(key) && isComparable(key) && !isOwnFile(key));
+      const lost = [...before].filter((key) => !after.has(key) && isComparable(key));
       const unreported = lost.filter((key) => !isReported(key, shares, samba, files));
       const differences = [
         ...gained.map((key) => `gained ${key}`),

@@ -97,6 +97,7 @@ for share in plan["shares"]:
             if note(user, "add", inner, may(user, inner, 0x80, 0x1, 2)) and note(user, "later add", inner + "/file", may(user, inner + "/file", 0x2, 0x40, 2)):
                 created.append(inner + "/file")
         for path in created[:3]:
+            note("", "sampled", path, True)
             for user in trees:
                 probe_file(user, path, "later ")
     for path in share["files"]:

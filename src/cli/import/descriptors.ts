@@ -15,7 +15,7 @@ import { access } from "../../wire/access.js";
 import { WellKnownSid } from "../../wire/sid.js";
 import { type SambaAccounts, sidsOf } from "./accounts.js";
 import { FOR_NEW_ENTRIES, NewFiles } from "./new-files.js";
-import { aclOfMode, type Ownership, permissionsOf, unmasked } from "./posix-acl.js";
+import { aclOfMode, type Ownership, permissionsOf, type PosixAcl, Tag, unmasked } from "./posix-acl.js";
 import type { TakenShare } from "./shares.js";
 import { hasModule } from "./smb-conf.js";
 import { defaultAclStyle } from "./stored-acl.js";
@@ -77,9 +77,8 @@ export class Converter {
     const { owner, group } = windows ?? this.ownersOf(file);
     // Of a directory, the rights are of use only to those who may search it.
     const reach = directory ? this.through(file, place.reach) : place.reach;
-    const isWindows = hasModule(this.share.parameters, "acl_xattr");
     let aces: readonly Ace[] =
-      windows === null ? this.posixAces(file, directory, isWindows) : (windows.dacl ?? []);
+      windows === null ? this.acesWithoutWindowsAcl(file, directory) : (windows.dacl ?? []);
     if (directory) {
       const denied = stored?.dacl ? this.deniedLater(stored, file, reach) : [];
       if (denied.length > 0)
@@ -115,6 +114,16 @@ export class Converter {
 
   private posixAces(file: Ownership, directory: boolean, writersDelete = false): Ace[] {
     return acesOf(permissionsOf(file.acl, this.ownersOf(file), this.accounts), { directory, writersDelete });
+  }
+
+  /** Samba's own check adds the POSIX entries up. It is stricter than the kernel's only where it knows fewer groups. */
+  private acesWithoutWindowsAcl(file: Ownership, directory: boolean): Ace[] {
+    const writersDelete = hasModule(this.share.parameters, "acl_xattr");
+    const aces = this.posixAces(file, directory, writersDelete);
+    if (this.share.clients.replacedGroup === null) return aces;
+    const bySamba = this.forClients(aces, null).filter((ace) => ace.allow);
+    const mask = rightsIn(bySamba, []) & rightsIn(this.kernelAces(file, directory, writersDelete), []);
+    return mask === 0 ? [] : [allow(EVERYONE, mask)];
   }
 
   private defaultAcl(file: Ownership): Descriptor | null {
@@ -181,8 +190,11 @@ export class Converter {
     return !isKnown && !EVERYBODY.includes(ace.sid) && narrow([ace], reach, []).length === 0;
   }
 
-  private kernelAces(file: Ownership, directory: boolean): Ace[] {
-    return this.forClients(this.posixAces(file, directory), null);
+  private kernelAces(file: Ownership, directory: boolean, writersDelete = false): Ace[] {
+    const aces = this.posixAces(file, directory, writersDelete).map((ace) =>
+      ace.sid === this.share.clients.replacedGroup ? { ...ace, sid: EVERYONE } : ace,
+    );
+    return this.forClients(aces, null);
   }
 
   /** Samba opens a file as its user, so the POSIX permissions count besides the Windows ACL. It deletes as root. */
@@ -216,13 +228,14 @@ export class Converter {
     const acl = unmasked(directory.defaultAcl).map((entry) =>
       entry.bits & 1 ? entry : { ...entry, bits: 0 },
     );
-    // The file's owner and group are not known yet. Root stands for them.
-    const byDefaultAcl = () => [this.kernelAces({ ...directory, uid: 0, gid: 0, acl }, false)];
+    const writesAcls = defaultAclStyle(this.share.parameters) === null;
+    const acls = acl.length === 0 ? [] : [acl, ...(writesAcls ? [this.inheritedPart(acl, stored)] : [])];
     // Samba writes a POSIX ACL from the entries whose SIDs have a uid or gid.
     const hasId = ({ sid }: Ace) => sid === EVERYONE || !(EVERYBODY.includes(sid) || this.membersOfNone(sid));
-    const isMapped = defaultAclStyle(this.share.parameters) === null && !this.accounts.allocatesIds;
+    const isMapped = writesAcls && !this.accounts.allocatesIds;
     const limits = [
-      ...(directory.defaultAcl.length > 0 ? byDefaultAcl() : []),
+      // The file's owner and group are not known yet. Root stands for them.
+      ...acls.map((each) => this.kernelAces({ ...directory, uid: 0, gid: 0, acl: each }, false)),
       ...(isMapped ? [inherited(stored.dacl?.filter(hasId))] : []),
     ];
     const denied = limits.reduce<Ace[]>(
@@ -233,6 +246,16 @@ export class Converter {
       [],
     );
     return denied.map((ace) => ({ ...ace, flags: FOR_NEW_ENTRIES }));
+  }
+
+  /** Samba names a directory's owner and group in its default ACL. A new file keeps only those whom the Windows ACL passes on. */
+  private inheritedPart(defaultAcl: PosixAcl, stored: Descriptor): PosixAcl {
+    const aces = this.withKnownSids(stored).dacl ?? [];
+    const isPassedOn = (sid: string) => aces.some((ace) => ace.sid === sid && ace.flags & INHERITABLE);
+    return defaultAcl.filter(({ tag, id }) => {
+      if (tag === Tag.USER) return isPassedOn(this.accounts.sidOfUid(id));
+      return tag !== Tag.GROUP || isPassedOn(this.accounts.sidOfGid(id));
+    });
   }
 
   /** An entry with this right for the file's Unix owner, if the entries of a sticky directory would let that user delete. */

@@ -21,11 +21,21 @@ import { defaultAclStyle } from "./stored-acl.js";
 
 const { CREATOR_OWNER, CREATOR_GROUP } = WellKnownSid;
 const SETGID = 0o2000;
+const OWNER_WRITES = 0o200;
 const READ_WRITE = 6;
 
 export const FOR_NEW_ENTRIES = INHERITABLE | AceFlag.INHERIT_ONLY;
 
 const isInNone = ({ primaryGroupSid, groups }: SambaUser) => primaryGroupSid !== groups[0]?.sid;
+
+/**
+ * Whether an entry grants less than the others have, or grants access without the right to search. How much of such a restriction a new
+ * file keeps at Samba depends on its creator and its depth. The inheritable entries keep all of it.
+ */
+function restricts(acl: PosixAcl): boolean {
+  const other = modeOf(acl) & 7;
+  return unmasked(acl).some(({ bits }) => (other & ~bits) !== 0 || (bits !== 0 && (bits & 1) === 0));
+}
 
 export class NewFiles {
   constructor(
@@ -43,10 +53,15 @@ export class NewFiles {
     // There the mode limits what a new file's POSIX ACL grants, in a way that no entries can say.
     const copiesAcl =
       isYes(parameters, "inherit permissions") && directory.acl.some(({ tag }) => tag === Tag.MASK);
-    if (style === "windows" || (style !== null && (hasDefaultAcl || copiesAcl))) {
+    // Where a new file's owner may not write, Samba fails to store the DOS attributes, and may then set another mode.
+    const ownMode = isYes(parameters, "inherit permissions") ? directory.mode : OWNER_WRITES;
+    const isUnpredictable = hasDefaultAcl && (modeOf(directory.defaultAcl) & ownMode & OWNER_WRITES) === 0;
+    if (style === "windows" || isUnpredictable || (style !== null && (hasDefaultAcl || copiesAcl))) {
       if (style !== "windows") losses.push("new files in it are open to their creator alone");
       return [...aces, { allow: true, flags: FOR_NEW_ENTRIES, mask: access.all, sid: CREATOR_OWNER }];
     }
+    if (restricts(directory.defaultAcl))
+      losses.push("new files in it may give less access to the users whom its default ACL restricts");
     // Only `acl_xattr` gets past a group without a gid, such as Samba's "None".
     const { users, forcedUser, forcedGroup } = this.share.clients;
     const hasGids = forcedUser !== null || forcedGroup?.onlyMembers === false || !users.some(isInNone);
@@ -92,12 +107,10 @@ export class NewFiles {
           : (plain.find(({ tag }) => tag === entry.tag) ?? entry),
       );
     };
-    const [ofFile, ofDirectory] = copiesMode ? [mode, mode | 0o200] : [fileMode, directoryMode];
+    const [ofFile, ofDirectory] = copiesMode ? [mode, mode | OWNER_WRITES] : [fileMode, directoryMode];
     if (defaultAcl.length > 0 && isYes(parameters, "inherit acls"))
       return [created(octal("create mask")), created(ofDirectory)];
-    // Where the owner may not write, Samba fails to store the DOS attributes, and then sets the whole mode.
-    const setsMode = defaultAcl.length > 0 && (modeOf(defaultAcl) & ofFile & 0o200) === 0;
-    return [setsMode ? withMode(defaultAcl, ofFile) : created(ofFile), created(ofDirectory)];
+    return [created(ofFile), created(ofDirectory)];
   }
 
   /** Settles whom CREATOR GROUP means: the forced group, or else the creator's own, of which only those count who reach the file. */

@@ -24,6 +24,8 @@ export interface Clients {
   readonly forcedUser: readonly string[] | null;
   /** The primary group that `force group` gives to every client, or only to its members. */
   readonly forcedGroup: { readonly sid: string; readonly onlyMembers: boolean } | null;
+  /** A forced user's own primary group, if a forced group takes its place. Samba's checks ignore it, but the kernel's do not. */
+  readonly replacedGroup: string | null;
   /** The SIDs of those who act as root. */
   readonly administrators: readonly string[];
 }
@@ -117,6 +119,7 @@ function clientsOf(
     users,
     // A forced group takes the place of a forced user's primary one. Other users keep theirs besides.
     forcedUser: user?.sids.filter((_, i) => group === null || i !== 1) ?? null,
+    replacedGroup: group && (user?.sids[1] ?? null),
     forcedGroup: group && { sid: group.sid, onlyMembers: plus === "+" && user === null },
     administrators:
       user?.uid === 0 ? [WellKnownSid.EVERYONE] : [...administrators, ...roots].map(({ sid }) => sid),
