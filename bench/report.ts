@@ -1,6 +1,7 @@
 import { execFileSync, spawnSync } from "node:child_process";
 import { cpus, totalmem } from "node:os";
 import Table from "cli-table3";
+import { build as thisBuild } from "../src/runtime/version.js";
 import type { Row } from "./cpu-cost.js";
 import { PLACES } from "./holdfast-load.js";
 import { figure, table as markdownTable } from "./markdown.js";
@@ -13,7 +14,7 @@ export interface Machine {
   readonly memoryGb: number;
   readonly node: string;
   readonly kernel: string;
-  /** The last commit that changed the product. */
+  /** As `holdfast --version` prints it. */
   readonly build: string;
 }
 
@@ -32,7 +33,7 @@ export function machine(): Machine {
     memoryGb: Math.round(totalmem() / 2 ** 30),
     node: process.version,
     kernel: execFileSync("uname", ["-sr"]).toString().trim(),
-    build: git("log", "-1", "--format=%h", "--", ...PRODUCT) || "unknown",
+    build: thisBuild,
   };
 }
 

@@ -15,7 +15,7 @@ describe("the figures of the manual", () => {
   const tables = [...sections.values()].flatMap(tablesOf);
 
   it("name their build, and fill every section", () => {
-    assert.match(sections.get("build") ?? "", /^Build [0-9a-f]{7,}\. /);
+    assert.match(sections.get("build") ?? "", /^Build (\d+\.\d+\.\d+\+)?[0-9a-f]{8}\. /);
     const empty = [...sections].filter(([, text]) => tablesOf(text).length === 0).map(([name]) => name);
     assert.deepEqual(empty, ["build"]);
   });
