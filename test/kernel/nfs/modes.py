@@ -79,6 +79,9 @@ def some_call(dice):
     mode, folder_mode = some_mode(dice, False), some_mode(dice, True)
     fitting = folder_mode if os.path.isdir(path) else mode
     uid, gid, wanted = dice.choice(UIDS), dice.choice(GIDS), dice.choice([os.R_OK, os.W_OK, os.X_OK])
+    # The NFS client calls no FIFO executable, with any server.
+    if wanted == os.X_OK and os.path.exists(path) and stat.S_ISFIFO(os.stat(path).st_mode):
+        wanted = os.R_OK
     is_file = not os.path.exists(new) or os.path.isfile(new)
     calls = {
         "mkdir": lambda: os.mkdir(new, folder_mode),
