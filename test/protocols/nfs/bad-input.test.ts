@@ -7,6 +7,7 @@ import { nfsProtocol, nfsServer } from "../../../src/protocols/nfs/server.js";
 import { recordFramer } from "../../../src/protocols/nfs/wire/rpc.js";
 import { BadXdr } from "../../../src/protocols/nfs/wire/xdr.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
+import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import { limits } from "../../../src/wire/limits.js";
 import { quiet } from "../../filenode/world.js";
 import { repeats, seedOr } from "../../soak.js";
@@ -68,8 +69,16 @@ describe("bad input over NFS", function () {
     assert.deepEqual(await words({ flavor: 6 }), [1, 1, 1]);
   });
 
-  it("damaged compounds get a status or end their connection, and harm no other client", async () => {
+  it("damaged compounds get a status or end their connection, and harm no other client", async function () {
+    this.timeout(repeats(120_000, 900_000));
     const { a, world } = at;
+    // A share in memory has no holes. After one damaged offset, each write would copy gigabytes.
+    const write = world.share.write.bind(world.share);
+    world.share.write = (inode, change) => {
+      if (change.offset > 2 ** 16)
+        throw new HoldfastError(ErrorCode.LIMIT_EXCEEDED, "the file is too large", { errno: "EFBIG" });
+      write(inode, change);
+    };
     const random = new Prng([seedOr(1), 2, 3, 4]);
     const kept = await a.create("kept");
     await a.write(kept, 0, "text");
