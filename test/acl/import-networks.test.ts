@@ -50,6 +50,7 @@ describe("the import of hosts allow and hosts deny", () => {
       section("", "localhost"),
       section("10. EXCEPT pc1"),
       section("::1/128"),
+      ...["::/10.10", "10.0.0.0/0.0", "10.0.0.0/8.5"].map((item) => section(item)),
     ])
       assert.throws(() => networksOf([lists], []), Untranslatable);
   });

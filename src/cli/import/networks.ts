@@ -68,6 +68,7 @@ function parseItem(item: string): Addresses | null {
   if (first === null || (suffix === undefined && address.toLowerCase() !== textOf(first))) return null;
   const width = first < IPV6 ? 32 : 128;
   const mask = width === 32 ? numberOf(suffix ?? "") : null;
+  if (mask === null && suffix?.includes(".")) return null;
   const bits =
     mask === null
       ? Number(suffix ?? width)
