@@ -64,8 +64,8 @@ export const CLUSTER_SITUATIONS: readonly string[] = [
  * change of the product moves what a seed does; a run stops at the first by which nothing is missing.
  */
 export const CLUSTER_SITUATION_SEEDS: readonly number[] = [
-  200, 129, 93, 112, 332, 20, 14, 31, 25, 15, 19, 24, 218, 248, 11, 23, 118, 44, 30, 38, 35, 105, 220, 55, 66,
-  127, 273, 279, 50, 63, 99, 113, 136, 201,
+  165, 200, 129, 93, 112, 332, 20, 14, 31, 25, 15, 19, 24, 218, 248, 11, 23, 118, 44, 30, 38, 35, 105, 220,
+  55, 66, 127, 273, 279, 50, 63, 99, 113, 136, 201,
 ];
 
 /** What runs on the journal have to reach. */
