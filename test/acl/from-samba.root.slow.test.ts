@@ -185,6 +185,7 @@ describe("moving from Samba", function () {
         "Directory = /tmp\nWRITABLE = true\n; valid users = nobody\nvalid users = anna, \\\n +sales\nread list = ben\nhide unreadable = 1",
       archive: "path = /tmp\nwrite list = @sales\ninvalid users = root",
       forced: "copy = archive\npath = /tmp\nforce user = anna",
+      shelved: "path = /tmp\nforce user = anna\nadmin users = ben",
       lan: "path = /tmp\nallow hosts = 192.0.2. EXCEPT 192.0.2.128/25\nbrowsable = no\nsmb encrypt = required",
       veto: "path = /tmp\nveto files = /*.key/",
       banned: "path = /tmp\ninvalid users = @sales",
@@ -224,6 +225,7 @@ describe("moving from Samba", function () {
       },
       { name: "archive", writers: ["group:sales"] },
       { name: "forced", writers: ["group:sales"] },
+      { name: "shelved", writers: [] },
       {
         name: "lan",
         writers: [],
@@ -238,7 +240,7 @@ describe("moving from Samba", function () {
     );
     assert.deepEqual(
       leftOut.map(({ name }) => name),
-      Object.keys(sections).slice(4),
+      Object.keys(sections).slice(5),
     );
     for (const cause of [
       /line 10: .*gone.conf does not exist/,

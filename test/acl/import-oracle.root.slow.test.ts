@@ -20,8 +20,11 @@ import {
 import { probe, type ProbedShare, setAcls } from "./samba-probe.js";
 
 const SHARES = 14;
-/** Their default ACLs restrict a group, name the directory's own group, or let no owner write. */
-const RARE_SEEDS = [114, 115, 116, 118];
+/**
+ * Their default ACLs restrict a group, name the directory's own group, or let no owner write. In the last, the inheritable entries of a
+ * Windows ACL match no user.
+ */
+const RARE_SEEDS = [114, 115, 116, 118, 202];
 const NAMES = ["anna", "ben", "carl", "dora"];
 /** Samba rejects their right password, each for another reason. */
 const REJECTED: readonly Partial<UnixAccount>[] = [
@@ -181,6 +184,23 @@ function makeForcedShare({ host, accounts }: World, name: string): Share {
   return { name, path, directories, files, settings: ["force user = anna", "force group = Sales"] };
 }
 
+/** Under a default ACL, a `create mask` that lets no owner write gives a new file a mode that no setting names. */
+function makeWriteOnceShare({ host }: World, name: string): Share {
+  const path = host.mkdir(`${name}/share`);
+  chownSync(path, 2002, 3001);
+  chmodSync(path, 0o777);
+  execFileSync("setfacl", ["-m", "d:u:2001:rwx,d:g:3001:r,d:g:3004:x", path]);
+  const settings = [
+    "writeable = yes",
+    "force group = +staff",
+    "create mask = 0464",
+    "directory mask = 0700",
+    "inherit permissions = yes",
+    "inherit acls = yes",
+  ];
+  return { name, path, directories: [""], files: [], settings };
+}
+
 const sectionOf = ({ name, path, settings }: Share) => `[${name}]\npath = ${path}\n${settings.join("\n")}\n`;
 
 /** Has Samba store Windows ACLs, through a second share of each tree. Some are outdated by a chmod afterwards. */
@@ -269,7 +289,7 @@ describe("the import, judged against Samba", function () {
       const made = (world = await makeWorld(dice));
       const { host } = made;
       const shares = Array.from({ length: SHARES }, (_, i) => makeShare(dice, made, `s${i}`));
-      shares.push(makeForcedShare(made, `s${SHARES}`));
+      shares.push(makeForcedShare(made, `s${SHARES}`), makeWriteOnceShare(made, `s${SHARES + 1}`));
       const windows = shares.filter(({ settings }) => settings.includes("vfs objects = acl_xattr"));
       const setup = windows.map(({ name, path, settings }) => ({
         name: `setup-${name}`,

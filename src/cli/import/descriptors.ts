@@ -14,7 +14,7 @@ import { DirectoryRight, FileRights } from "../../acl/rights.js";
 import { access } from "../../wire/access.js";
 import { WellKnownSid } from "../../wire/sid.js";
 import { type SambaAccounts, sidsOf } from "./accounts.js";
-import { FOR_NEW_ENTRIES, NewFiles } from "./new-files.js";
+import { FOR_NEW_ENTRIES, isInheritable, NewFiles } from "./new-files.js";
 import { aclOfMode, type Ownership, permissionsOf, type PosixAcl, Tag, unmasked } from "./posix-acl.js";
 import type { TakenShare } from "./shares.js";
 import { hasModule } from "./smb-conf.js";
@@ -85,7 +85,9 @@ export class Converter {
         losses.push(
           "new files in it are closed to the users whom their POSIX permissions would have kept out, even their own",
         );
-      aces = [...denied, ...this.newFiles.addTo(aces, file, reach, losses)];
+      // Inheritable entries keep Samba from applying the masks, even if they match no user.
+      const passesOnNothing = stored?.dacl?.some(isInheritable) && !aces.some(isInheritable);
+      aces = [...denied, ...(passesOnNothing ? aces : this.newFiles.addTo(aces, file, reach, losses))];
     }
     aces = this.forClients(aces, owner);
     if (this.accounts.hasDomain && aces.some((ace) => this.dropsUnknownUsers(ace, reach)))
@@ -219,9 +221,7 @@ export class Converter {
     if (this.share.clients.forcedUser !== null) return [];
     const inherited = (dacl: Descriptor["dacl"]) => {
       const aces = this.withKnownSids({ ...stored, dacl }).dacl ?? [];
-      const inheritable = aces
-        .filter(({ flags }) => flags & INHERITABLE)
-        .map((ace) => ({ ...ace, flags: 0 }));
+      const inheritable = aces.filter(isInheritable).map((ace) => ({ ...ace, flags: 0 }));
       return narrow(this.forClients(inheritable, null), reach, this.tokens);
     };
     // Without the right to search new directories, a user reaches nothing in them.

@@ -26,6 +26,8 @@ const READ_WRITE = 6;
 
 export const FOR_NEW_ENTRIES = INHERITABLE | AceFlag.INHERIT_ONLY;
 
+export const isInheritable = ({ flags }: Ace): boolean => (flags & INHERITABLE) !== 0;
+
 const isInNone = ({ primaryGroupSid, groups }: SambaUser) => primaryGroupSid !== groups[0]?.sid;
 
 /**
@@ -48,14 +50,14 @@ export class NewFiles {
     const { parameters } = this.share;
     const style = defaultAclStyle(parameters);
     const hasDefaultAcl = directory.defaultAcl.length > 0;
-    if (aces.some(({ flags }) => flags & INHERITABLE))
-      return this.withGroup(aces, reach, style === null, losses);
+    if (aces.some(isInheritable)) return this.withGroup(aces, reach, style === null, losses);
     // There the mode limits what a new file's POSIX ACL grants, in a way that no entries can say.
     const copiesAcl =
       isYes(parameters, "inherit permissions") && directory.acl.some(({ tag }) => tag === Tag.MASK);
     // Where a new file's owner may not write, Samba fails to store the DOS attributes, and may then set another mode.
     const ownMode = isYes(parameters, "inherit permissions") ? directory.mode : OWNER_WRITES;
-    const isUnpredictable = hasDefaultAcl && (modeOf(directory.defaultAcl) & ownMode & OWNER_WRITES) === 0;
+    const fileMode = modeOf(directory.defaultAcl) & ownMode & this.octal("create mask");
+    const isUnpredictable = hasDefaultAcl && (fileMode & OWNER_WRITES) === 0;
     if (style === "windows" || isUnpredictable || (style !== null && (hasDefaultAcl || copiesAcl))) {
       if (style !== "windows") losses.push("new files in it are open to their creator alone");
       return [...aces, { allow: true, flags: FOR_NEW_ENTRIES, mask: access.all, sid: CREATOR_OWNER }];
@@ -81,16 +83,21 @@ export class NewFiles {
     return [...aces, ...this.withGroup(inheritable, reach, isMapped, losses)];
   }
 
+  private octal(parameter: string): number {
+    return Number.parseInt(this.share.parameters.get(parameter) ?? "0", 8);
+  }
+
   /** `isMapped`: Samba lets a new file inherit a Windows ACL, and writes that over its POSIX permissions and its group. */
   private posixAcls(
     { mode, acl, defaultAcl }: Ownership,
     isMapped: boolean,
   ): [file: PosixAcl, directory: PosixAcl] {
     const { parameters } = this.share;
-    const octal = (name: string) => Number.parseInt(parameters.get(name) ?? "0", 8);
     const ignoresMasks = defaultAclStyle(parameters) !== null;
-    const fileMode = ignoresMasks ? 0o666 : octal("create mask") | octal("force create mode");
-    const directoryMode = ignoresMasks ? 0o777 : octal("directory mask") | octal("force directory mode");
+    const fileMode = ignoresMasks ? 0o666 : this.octal("create mask") | this.octal("force create mode");
+    const directoryMode = ignoresMasks
+      ? 0o777
+      : this.octal("directory mask") | this.octal("force directory mode");
     if (isMapped) {
       const both = defaultAcl.length > 0 ? unmasked(defaultAcl) : aclOfMode(fileMode | directoryMode);
       return [both, both];
@@ -109,7 +116,7 @@ export class NewFiles {
     };
     const [ofFile, ofDirectory] = copiesMode ? [mode, mode | OWNER_WRITES] : [fileMode, directoryMode];
     if (defaultAcl.length > 0 && isYes(parameters, "inherit acls"))
-      return [created(octal("create mask")), created(ofDirectory)];
+      return [created(this.octal("create mask")), created(ofDirectory)];
     return [created(ofFile), created(ofDirectory)];
   }
 

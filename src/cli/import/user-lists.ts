@@ -69,10 +69,20 @@ export function translateLists(parameters: Parameters, accounts: SambaAccounts, 
   const writers = isYes(parameters, "read only")
     ? []
     : nonReaders(list("read list"), admitted, accounts, notes);
+  const administrators = list("admin users");
+  const clients = clientsOf(parameters, accounts, admitted, administrators);
+  const isWritable = writers === null || writers.length + listed.length > 0;
+  const forcesOtherThanRoot =
+    clients.forcedUser !== null && accounts.unixUser(textOf(parameters, "force user"))?.uid !== 0;
+  // Samba gives what an administrator creates to root, which keeps the forced user out. An inherited ACL is the same for all creators.
+  if (isWritable && forcesOtherThanRoot && administrators.some(namesSomebody))
+    throw new Untranslatable(
+      '"admin users" with "force user" has no equivalent: all users would get the new files of administrators',
+    );
   return {
     users: valid && [...new Set(valid.map(({ principal }) => principal))],
     writers: writers && [...new Set([...listed, ...writers])],
-    clients: clientsOf(parameters, accounts, admitted, list("admin users")),
+    clients,
   };
 }
 
@@ -109,11 +119,6 @@ function clientsOf(
   const [, plus, groupName = ""] = /^(\+?)(.*)$/s.exec(textOf(parameters, "force group")) ?? [];
   const group = groupName === "" ? null : (resolveItem(`+${groupName}`, accounts) ?? unusable("force group"));
   if (user && group && plus && !user.sids.includes(group.sid)) unusable("force group");
-  // Samba gives what an administrator creates to root, which keeps the forced user out. An inherited ACL is the same for all creators.
-  if (user !== null && user.uid !== 0 && administrators.some(namesSomebody))
-    throw new Untranslatable(
-      '"admin users" with "force user" has no equivalent: all users would get the new files of administrators',
-    );
   const roots = user === null ? users.filter(({ uid }) => uid === 0) : [];
   return {
     users,
