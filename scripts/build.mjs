@@ -22,10 +22,12 @@ const root = join(dirname(fileURLToPath(import.meta.url)), "..");
 const compiler = join(root, "node_modules", "typescript", "bin", "tsc");
 const page = join("src", "console", "page");
 const compiled = ["src", "test", "bench", "examples"];
+/** Parts of the product beside `src`. */
+const shipped = ["proto", "bin", "deploy"];
 /** Names what `dist` was made of. */
 const stamp = join(root, "dist", ".sources");
 
-const sources = digest([...compiled, "proto", "scripts", "tsconfig.json", "package-lock.json"]);
+const sources = digest([...compiled, ...shipped, "scripts", "tsconfig.json", "package-lock.json"]);
 if (!existsSync(stamp) || readFileSync(stamp, "utf8") !== sources) await build();
 link();
 
@@ -48,7 +50,7 @@ async function build() {
   await (await import("./bundle.mjs")).bundle(join(root, "dist", "src"));
   ignoreInternalFiles();
   // Tells two builds apart: equal where the sources and the packages are, whatever else differs.
-  const id = digest(["src", "proto", "package-lock.json"]).slice(0, 8);
+  const id = digest(["src", ...shipped, "package-lock.json"]).slice(0, 8);
   writeFileSync(join(root, "dist", "src", "build-id"), `${id}\n`);
   writeFileSync(stamp, sources);
 }
