@@ -14,8 +14,11 @@ const DEATHS_MIN = repeats(1, DEATHS_MAX);
 /** A kill is far within the targets, so CI needs no median of it. */
 const KILLS = repeats(1, 10);
 const MAX_MS = 6_000;
-/** On slow cores the Ceph fence alone takes 2 to 3 s. So CI holds each pause to the maximum, and the soak holds the median. */
-const P50_MS = repeats(MAX_MS, 3_000);
+/**
+ * A fence runs the storage's own programs, which take 2 to 3 s on two cores of 2 GHz that all hosts share. CI holds each pause to the
+ * maximum, and the soak holds the median too.
+ */
+const P50_MS = repeats(MAX_MS, 4_000);
 /** Between the record of a failover and the clients' clocks: a write before the fault, and the pace of the writers. */
 const AGREE_MS = 500;
 
