@@ -19,9 +19,18 @@ interface Line {
  * Tries one planted bug in a process of its own, so that one that makes the core turn in circles is noticed as well: it
  * is killed by the silence of its process.
  */
-export function tryInProcess(mutant: KnownBug, secondsMax: number): Promise<Killed> {
+export function tryInProcess(
+  mutant: KnownBug,
+  secondsMax: number,
+  soundRuns: readonly string[],
+): Promise<Killed> {
   const script = fileURLToPath(new URL("./mutant-child.js", import.meta.url));
-  const env = { ...process.env, MUTANT: mutant.name, SECONDS_EACH: String(secondsMax) };
+  const env = {
+    ...process.env,
+    MUTANT: mutant.name,
+    SECONDS_EACH: String(secondsMax),
+    SOUND_RUNS: soundRuns.join(),
+  };
   const child = spawn(process.execPath, [script], { env, stdio: ["ignore", "pipe", "inherit"] });
   let rest = "";
   let last: Line = {};

@@ -23,7 +23,8 @@ if (chosen.length === 0) throw new RangeError(`no mutant named ${process.env.MUT
 
 const table: Killed[] = [];
 for (const mutant of chosen) {
-  const result = await tryInProcess(mutant, secondsEach);
+  const soundRuns = table.flatMap(({ soundRun }) => soundRun ?? []);
+  const result = await tryInProcess(mutant, secondsEach, soundRuns);
   table.push(result);
   const verdict =
     result.killer === null ? "SURVIVED" : `killed by ${result.killer}, ${result.world} seed ${result.seed}`;

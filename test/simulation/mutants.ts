@@ -4,9 +4,9 @@ import { planted } from "../mutants/planted.js";
 import type * as oracle from "../oracle/oracle.js";
 import * as sound from "./worlds.js";
 
-/** etcd's files, which see what no safety checker can: who talks, and when. Tried after this many seeds. */
+/** etcd's files, which see what no safety checker can: who talks, and when. Tried after a few seeds. */
 const ORACLE_DIRECTORY = process.env.DIR || "../shared/oracle/etcd-raft";
-const SEEDS_BEFORE_ORACLE = 60;
+const SEEDS_BEFORE_ORACLE = 5;
 
 /** What became of a planted bug. `killer` is null when it survived. */
 export interface Killed {
@@ -18,6 +18,8 @@ export interface Killed {
   readonly message: string;
   readonly world: string;
   readonly seed: number;
+  /** The run that killed it, as `FINDER:SEED`. That run passes without a bug. */
+  readonly soundRun?: string;
   readonly seedsTried: number;
   /** Of the processor. */
   readonly seconds: number;
@@ -25,15 +27,16 @@ export interface Killed {
 
 /**
  * Runs seeds with one bug planted until a checker objects that is content without it, or this much processor time is
- * over.
+ * over. `soundRuns` are known to pass without a bug.
  */
 export async function tryMutant(
   { name, rule, breaks, foundBy }: KnownBug,
   secondsMax: number,
+  soundRuns: readonly string[] = [],
   begins: (world: string, seed: number) => void = () => undefined,
 ): Promise<Killed> {
   const begun = process.cpuUsage();
-  const ended = (found: Pick<Killed, "killer" | "message" | "world" | "seed">): Killed => {
+  const ended = (found: Pick<Killed, "killer" | "message" | "world" | "seed" | "soundRun">): Killed => {
     return { name, lesson: rule, description: breaks, ...found, seedsTried, seconds: spent(begun) };
   };
   let seedsTried = 0;
@@ -50,9 +53,17 @@ export async function tryMutant(
       seedsTried++;
       begins(world.name, seed);
       const { failure, seed: found } = await world.run(seed);
+      if (failure === null) continue;
+      const soundRun = `${finder}:${seed}`;
       // A seed that fails without the bug too has found another one: it says nothing about this.
-      if (failure === null || (await sound.HUNTS[finder].run(seed)).failure !== null) continue;
-      return ended({ killer: failure.checker, message: failure.message, world: world.name, seed: found });
+      if (!soundRuns.includes(soundRun) && (await sound.HUNTS[finder].run(seed)).failure !== null) continue;
+      return ended({
+        killer: failure.checker,
+        message: failure.message,
+        world: world.name,
+        seed: found,
+        soundRun,
+      });
     }
   }
   return ended({ killer: null, message: "", world: "", seed: 0 });
