@@ -55,15 +55,13 @@ const TOLERANT = [
   ),
   ...["kernel/systemd.slow", "auth/domain.root.slow", "upgrade/releases.slow", "integration/users"],
   "kernel/nfs/modes.slow",
-  // It does count seconds, but runs a test that differs again.
-  "protocols/smb/torture.slow",
+  // It has the default lease, and little load.
+  "shared-storage/coherence.slow",
+  // These do count seconds, but repeat what has missed its time.
+  ...["protocols/smb/torture.slow", "kernel/nfs/failover.slow"],
 ];
 /** These assert tight times. */
-const ALONE = [
-  "shared-storage/dead-host.slow",
-  ...["failover", "nfs/failover", "nfs/dead-host"].map((name) => `kernel/${name}.slow`),
-  "integration/flight-recorder",
-];
+const ALONE = ["shared-storage/dead-host.slow", "kernel/failover.slow", "integration/flight-recorder"];
 /** These run in virtual time, like the simulations, or only compile. */
 const VIRTUAL = [
   "compat/compat.slow",

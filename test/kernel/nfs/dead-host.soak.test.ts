@@ -1,18 +1,15 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
-import { limits } from "../../../src/wire/limits.js";
 import { fenced } from "../../lab/fences.js";
 import type { Guest } from "../../lab/guest/guest.js";
 import { useLab } from "../../lab/mocha.js";
-import { itInSoak, repeats } from "../../soak.js";
 import { mountedGuest, NFS_PACKAGES, NfsClients } from "./client.js";
 
 const DEATHS = 10;
 const PAUSE_MS = 8_000;
-/** How long a silent client keeps its locks, and a stall that outlasts that. */
-const STATE_MS = repeats(20_000, limits.nfsStateMs);
-const STALL_MS = repeats(24_000, 100_000);
+/** It outlasts the time for which a silent client keeps its locks, `limits.nfsStateMs`. */
+const STALL_MS = 100_000;
 
 /** Its scattered pages are a WRITE each, which leaves the client no slot to renew its lease with. */
 const BUSY_WRITER = `
@@ -28,7 +25,7 @@ os.pwrite(fd, b"z", 4096); os.fsync(fd)
 
 describe("NFS mounts of Linux 6.1 on CephFS, when a host dies or the storage stalls", function () {
   this.timeout(1_800_000);
-  const config = () => ({ fence: { ceph: {} }, options: { nfsStateMs: STATE_MS } });
+  const config = () => ({ fence: { ceph: {} } });
   const lab = useLab({ ...fenced("ceph"), config, virtualIp: true, servesNfs: true }, NFS_PACKAGES);
   let guest: Guest;
   let clients: NfsClients;
@@ -47,8 +44,7 @@ describe("NFS mounts of Linux 6.1 on CephFS, when a host dies or the storage sta
     );
   }
 
-  // In CI, shared-storage/dead-host times a dead host, and nfs/failover has the third client.
-  itInSoak("writes, opens and locks pause for at most 8 s, also if a third client dies with it", async () => {
+  it("writes, opens and locks pause for at most 8 s, also if a third client dies with it", async () => {
     const pauses: number[] = [];
     const median = () => pauses.toSorted((a, b) => a - b)[pauses.length >> 1] ?? NaN;
     while (pauses.length < DEATHS) {
@@ -62,7 +58,7 @@ describe("NFS mounts of Linux 6.1 on CephFS, when a host dies or the storage sta
 
   it("no program notices", () =>
     clients.workThrough(async (outage) => {
-      for (let death = 0; death < repeats(1, 3); death++) await hostDies(outage);
+      for (let death = 0; death < 3; death++) await hostDies(outage);
     }));
 
   it(`a writer with all slots busy keeps its locks through a stall of ${STALL_MS / 1000} s`, async () => {
