@@ -21,10 +21,10 @@ import { probe, type ProbedShare, setAcls } from "./samba-probe.js";
 
 const SHARES = 14;
 /**
- * Their default ACLs restrict a group, name the directory's own group, or let no owner write. In the last, the inheritable entries of a
- * Windows ACL match no user.
+ * Their default ACLs restrict a group, name the directory's own group, or let no owner write. In 202, the inheritable entries of a
+ * Windows ACL match no user. The last three have a mask or a mode that restricts more than the others' bits.
  */
-const RARE_SEEDS = [114, 115, 116, 118, 202];
+const RARE_SEEDS = [114, 115, 116, 118, 202, 662240036, 662240051, 662240065];
 const NAMES = ["anna", "ben", "carl", "dora"];
 /** Samba rejects their right password, each for another reason. */
 const REJECTED: readonly Partial<UnixAccount>[] = [

@@ -15,7 +15,15 @@ import { access } from "../../wire/access.js";
 import { WellKnownSid } from "../../wire/sid.js";
 import { type SambaAccounts, sidsOf } from "./accounts.js";
 import { FOR_NEW_ENTRIES, isInheritable, NewFiles } from "./new-files.js";
-import { aclOfMode, type Ownership, permissionsOf, type PosixAcl, Tag, unmasked } from "./posix-acl.js";
+import {
+  aclOfMode,
+  type Ownership,
+  permissionsOf,
+  type PosixAcl,
+  Tag,
+  unmasked,
+  withOtherWithin,
+} from "./posix-acl.js";
 import type { TakenShare } from "./shares.js";
 import { hasModule } from "./smb-conf.js";
 import { defaultAclStyle } from "./stored-acl.js";
@@ -229,7 +237,10 @@ export class Converter {
       entry.bits & 1 ? entry : { ...entry, bits: 0 },
     );
     const writesAcls = defaultAclStyle(this.share.parameters) === null;
-    const acls = acl.length === 0 ? [] : [acl, ...(writesAcls ? [this.inheritedPart(acl, stored)] : [])];
+    // Where Samba writes no POSIX ACL, the owning group's entry stays, and any user may be in a new file's group.
+    const ofGroup = acl.find(({ tag }) => tag === Tag.OWNING_GROUP)?.bits ?? 0;
+    const ofNewFile = writesAcls ? this.inheritedPart(acl, stored) : withOtherWithin(acl, ofGroup);
+    const acls = acl.length === 0 ? [] : [acl, ofNewFile];
     // Samba writes a POSIX ACL from the entries whose SIDs have a uid or gid.
     const hasId = ({ sid }: Ace) => sid === EVERYONE || !(EVERYBODY.includes(sid) || this.membersOfNone(sid));
     const isMapped = writesAcls && !this.accounts.allocatesIds;

@@ -7,6 +7,7 @@ import { WellKnownSid } from "../../wire/sid.js";
 import { type SambaAccounts, type SambaUser, sidsOf } from "./accounts.js";
 import {
   aclOfMode,
+  leastOf,
   modeOf,
   type Ownership,
   permissionsOf,
@@ -14,6 +15,7 @@ import {
   Tag,
   unmasked,
   withMode,
+  withOtherWithin,
 } from "./posix-acl.js";
 import type { TakenShare } from "./shares.js";
 import { hasModule, isYes } from "./smb-conf.js";
@@ -32,7 +34,7 @@ const isInNone = ({ primaryGroupSid, groups }: SambaUser) => primaryGroupSid !==
 
 /**
  * Whether an entry grants less than the others have, or grants access without the right to search. How much of such a restriction a new
- * file keeps at Samba depends on its creator and its depth. The inheritable entries keep all of it.
+ * file keeps at Samba depends on its creator and its depth.
  */
 function restricts(acl: PosixAcl): boolean {
   const other = modeOf(acl) & 7;
@@ -62,22 +64,28 @@ export class NewFiles {
       if (style !== "windows") losses.push("new files in it are open to their creator alone");
       return [...aces, { allow: true, flags: FOR_NEW_ENTRIES, mask: access.all, sid: CREATOR_OWNER }];
     }
-    if (restricts(directory.defaultAcl))
-      losses.push("new files in it may give less access to the users whom its default ACL restricts");
+    const copied = isYes(parameters, "inherit permissions") ? directory.acl : [];
+    const restrictions = [directory.defaultAcl, copied].filter(restricts);
+    if (restrictions.length > 0 || (ownMode & OWNER_WRITES) === 0)
+      losses.push(
+        "new files in it may give less access than at Samba: its default ACL or its mode restricts some users",
+      );
     // Only `acl_xattr` gets past a group without a gid, such as Samba's "None".
     const { users, forcedUser, forcedGroup } = this.share.clients;
     const hasGids = forcedUser !== null || forcedGroup?.onlyMembers === false || !users.some(isInNone);
     const inheritsAcl = hasDefaultAcl && isYes(parameters, "inherit acls") && hasGids;
     const isMapped = style === null && (hasModule(parameters, "acl_xattr") || inheritsAcl);
     const [forFiles, forDirectories] = this.posixAcls(directory, isMapped);
+    // An entry for everyone would reach the restricted users too.
+    const limited = (acl: PosixAcl) => withOtherWithin(acl, leastOf(restrictions.flat()));
     const keepsGroup = directory.mode & SETGID && !isMapped;
     const owners = {
       owner: CREATOR_OWNER,
       group: keepsGroup ? this.accounts.sidOfGid(directory.gid) : CREATOR_GROUP,
     };
     const inheritable = inheritableAces(
-      permissionsOf(forFiles, owners, this.accounts, READ_WRITE),
-      permissionsOf(forDirectories, owners, this.accounts),
+      permissionsOf(limited(forFiles), owners, this.accounts, READ_WRITE),
+      permissionsOf(limited(forDirectories), owners, this.accounts),
       style === null && hasModule(parameters, "acl_xattr"),
     );
     return [...aces, ...this.withGroup(inheritable, reach, isMapped, losses)];

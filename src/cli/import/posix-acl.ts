@@ -203,3 +203,12 @@ export function restoreRecord(path: string, { uid, gid, mode, acl, defaultAcl }:
   ];
   return `${[...head, ...lines(acl, ""), ...lines(defaultAcl, "default:")].join("\n")}\n\n`;
 }
+
+/** The bits that an ACL grants to every user but the owner, whatever the user's groups. */
+export function leastOf(acl: PosixAcl): number {
+  return acl.reduce((least, { tag, bits }) => (tag === Tag.OWNER ? least : least & bits), 7);
+}
+
+export function withOtherWithin(acl: PosixAcl, bits: number): PosixAcl {
+  return acl.map((entry) => (entry.tag === Tag.OTHER ? { ...entry, bits: entry.bits & bits } : entry));
+}
