@@ -4,9 +4,9 @@ import { planted } from "../mutants/planted.js";
 import type * as oracle from "../oracle/oracle.js";
 import * as sound from "./worlds.js";
 
-/** etcd's files, which see what no safety checker can: who talks, and when. Tried after a few seeds. */
+/** etcd's files, which see what no safety checker can: who talks, and when. Tried after this many seeds. */
 const ORACLE_DIRECTORY = process.env.DIR || "../shared/oracle/etcd-raft";
-const SEEDS_BEFORE_ORACLE = 5;
+const SEEDS_BEFORE_ORACLE = 60;
 
 /** What became of a planted bug. `killer` is null when it survived. */
 export interface Killed {
