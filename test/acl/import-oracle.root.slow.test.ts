@@ -17,14 +17,16 @@ import {
   type UnixAccount,
   type UnixGroup,
 } from "./samba-host.js";
-import { probe, type ProbedShare, setAcls } from "./samba-probe.js";
+import { probe, type ProbedShare, selfGrants, setAcls } from "./samba-probe.js";
 
 const SHARES = 14;
+const LOG_LINES = 20;
 /**
  * Their default ACLs restrict a group, name the directory's own group, or let no owner write. In 202, the inheritable entries of a
- * Windows ACL match no user. The last three have a mask or a mode that restricts more than the others' bits.
+ * Windows ACL match no user. The next three have a mask or a mode that restricts more than the others' bits. In the last, a Windows
+ * ACL passes on less to the forced user than to everyone.
  */
-const RARE_SEEDS = [114, 115, 116, 118, 202, 662240036, 662240051, 662240065];
+const RARE_SEEDS = [114, 115, 116, 118, 202, 662240036, 662240051, 662240065, 1896506553];
 const NAMES = ["anna", "ben", "carl", "dora"];
 /** Samba rejects their right password, each for another reason. */
 const REJECTED: readonly Partial<UnixAccount>[] = [
@@ -275,7 +277,11 @@ describe("the import, judged against Samba", function () {
   before(function () {
     if (!isRoot) this.skip();
   });
-  afterEach(async () => {
+  afterEach(async function () {
+    if (node !== undefined && this.currentTest?.isFailed()) {
+      const { stderr } = await node.cluster.kill("n1");
+      console.log(node.cluster.log("n1").split("\n").slice(-LOG_LINES).join("\n"), stderr);
+    }
     await node?.cluster.destroy();
     await world?.host.destroy();
     [node, world] = [undefined, undefined];
@@ -309,6 +315,14 @@ describe("the import, judged against Samba", function () {
       const ask = (port: number) =>
         probe({ port, users: [...NAMES, "eve"], shares, sources: SOURCES, spare: host.path("spare") });
       const before = await ask(host.port);
+      // With `force user`, every client acts as the owner of every new file.
+      const forced = windows.filter(({ settings }) => settings.some((each) => each.startsWith("force user")));
+      const asOwner = await selfGrants(
+        host.port,
+        forced.map(({ name }) => name),
+        made.accounts.map(({ uid }) => uid),
+        before,
+      );
       await host.stopSamba();
       const roots = shares.map(({ path }) => path);
       execFileSync("find", [...roots, "-name", "new-*", "-prune", "-exec", "rm", "-r", "{}", "+"]);
@@ -328,7 +342,8 @@ describe("the import, judged against Samba", function () {
       const after = await ask(node.ports.smb);
 
       // At Samba too, users may give themselves any access to what they have just created.
-      const isOwnFile = (key: string) => /\|(\w+)\|later (read|write|add)\|.*new-(directory-)?\1\b/.test(key);
+      const isOwnFile = (key: string) =>
+        asOwner.has(key) || /\|(\w+)\|later (read|write|add)\|.*new-(directory-)?\1\b/.test(key);
       // The probe tries the first new files of each directory, which are others where a user could not add one.
       const isComparable = (key: string) => {
         const [share, , action = "", path] = key.split("|");

@@ -1,4 +1,6 @@
 // Asks an SMB server what each user may do. Runs as root beside the server, to put back the files that it deletes.
+import { encodeDescriptor } from "../../src/acl/descriptor.js";
+import { access } from "../../src/wire/access.js";
 import { outputOf, PASSWORD, runProgram } from "./acl-node.js";
 
 export interface ProbedShare {
@@ -61,6 +63,9 @@ def opens(server, tree, path, access, options=0, disposition=1, then=lambda file
             request(server, tree, 6, struct.pack("<H6x", 24) + file)
         return True
     return attempt(call)
+def sets_acl(server, tree, path, descriptor):
+    head = struct.pack("<HBBIHHI", 33, 3, 0, len(descriptor) // 2, 96, 0, 4)
+    return opens(server, tree, path, 0x60000, then=lambda file: request(server, tree, 17, head + file + bytes.fromhex(descriptor)))
 `;
 
 const PROBE = `${CLIENT}
@@ -129,10 +134,19 @@ json.dump(allowed + ["|" + user + "|log in|" for user in servers], sys.stdout)
 const SET_ACLS = `${CLIENT}
 server = login(plan["user"])
 for share, path, descriptor in plan["acls"]:
+    assert sets_acl(server, server.connectTree(share), path, descriptor), path
+`;
+
+const SELF_GRANTS = `${CLIENT}
+allowed = []
+for key in plan["keys"]:
+    share, user, action, path = key.split("|")
+    server = login(user)
     tree = server.connectTree(share)
-    def set_acl(file):
-        request(server, tree, 17, struct.pack("<HBBIHHI", 33, 3, 0, len(descriptor) // 2, 96, 0, 4) + file + bytes.fromhex(descriptor))
-    assert opens(server, tree, path, 0x60000, then=set_acl), path
+    if sets_acl(server, tree, path, plan["descriptor"]) and opens(server, tree, path, 0x1 if action == "later read" else 0x2):
+        allowed.append(key)
+    server.close()
+json.dump(allowed, sys.stdout)
 `;
 
 const python = (script: string, plan: object) =>
@@ -156,4 +170,28 @@ export async function setAcls(
   acls: readonly (readonly string[])[],
 ): Promise<void> {
   await python(SET_ACLS, { port, user, acls });
+}
+
+/** What `probe` was denied on the new files of these shares, and the user gets by changing the file's ACL. Leaves those ACLs changed. */
+export async function selfGrants(
+  port: number,
+  shares: readonly string[],
+  uids: readonly number[],
+  probed: Allowed,
+): Promise<Allowed> {
+  const answers = [...probed].map((key) => key.split("|"));
+  const keys = shares.flatMap((share) => {
+    const having = (wanted: string) =>
+      answers.filter(([name, , action]) => name === share && action === wanted);
+    return having("connect").flatMap(([, user]) =>
+      having("sampled").flatMap(([, , , path]) =>
+        ["later read", "later write"].map((action) => [share, user, action, path].join("|")),
+      ),
+    );
+  });
+  // Samba changes the owner's POSIX bits only by an entry that names the owner.
+  const dacl = uids.map((uid) => ({ allow: true, flags: 0, mask: access.all, sid: `S-1-22-1-${uid}` }));
+  const descriptor = encodeDescriptor({ control: 0, owner: null, group: null, dacl }).toString("hex");
+  const plan = { port, descriptor, keys: keys.filter((key) => !probed.has(key)) };
+  return new Set(JSON.parse(await python(SELF_GRANTS, plan)) as string[]);
 }
