@@ -9,13 +9,14 @@ export const FIRST_RELEASE = "0628d62";
 export const LATEST_RELEASE = "ee0a8eae";
 
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
-/** What a release needs to run. */
+/** What a release needs to run, and to compute its build digest. */
 const PARTS = [
   ".npmrc",
   "src",
   "proto",
   "scripts",
   "bin",
+  "deploy",
   "package.json",
   "package-lock.json",
   "tsconfig.json",
