@@ -5,7 +5,7 @@ import { MemoryShare, MemoryVfs } from "holdfast/testing";
 
 export async function reserve(share: MemoryVfs): Promise<(number | undefined)[]> {
   const file = await share.open("file", { write: true });
-  await file.allocate?.({ offset: 0, length: 4096 });
+  await file.sparse?.allocate?.({ offset: 0, length: 4096 });
   const { totalInodes, freeInodes } = await share.space();
   return [totalInodes, freeInodes, (await file.stat({ posix: true })).posix?.usedBytes];
 }
