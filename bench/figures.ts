@@ -24,7 +24,7 @@ const part = (command: string, only: string, sections = [only]): Benchmark => ({
 
 const BENCHMARKS: readonly Benchmark[] = [
   part("peers/main.js", "files,nfs,failover", ["peers-files", "peers-nfs", "peers-failover"]),
-  part("peers/main.js", "same-hosts", ["peers-same-hosts"]),
+  { sections: ["peers-same-hosts"], command: "peers/main.js", settings: { ONLY: "same-hosts", KILLS: "1" } },
   { sections: ["deployed"], command: "failover/deployed.js" },
   { sections: ["addresses"], command: "virtual-ips.js" },
   { sections: ["release"], command: "release.js" },
