@@ -27,6 +27,7 @@ export function webdav(parts: ProtocolParts): readonly Protocol[] {
   const dav = {
     ...settings,
     node: fileNode,
+    lease: parts.lease,
     runtime,
     users,
     guard: users.guard,

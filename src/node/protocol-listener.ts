@@ -1,4 +1,4 @@
-import type { FileNode } from "../filenode/api.js";
+import type { FileNode, NodeLease } from "../filenode/api.js";
 import type { Vfs } from "../vfs/api.js";
 import type { Listener } from "../protocols/api.js";
 import type { Domain } from "../auth/domain/domain.js";
@@ -15,6 +15,7 @@ export interface ProtocolParts {
   readonly runtime: Runtime;
   readonly replica: Replica;
   readonly fileNode: FileNode;
+  readonly lease: NodeLease;
   /** The shares themselves, for what a protocol keeps beside the files of its clients. */
   readonly shares: ReadonlyMap<string, Vfs>;
   readonly grpc: GrpcServer;

@@ -318,13 +318,14 @@ async function startFileNode(
     runtime,
     replica,
     fileNode,
+    lease,
     shares,
     grpc,
     security,
     users,
     domain,
   });
-  if (fence !== null) lease.onLost(() => protocols.forEach((protocol) => protocol.abandon?.()));
+  lease.onLost(() => protocols.forEach((protocol) => protocol.abandon?.()));
   return {
     coordinator,
     transfers,

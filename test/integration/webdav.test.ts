@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { readFileSync, statSync, writeFileSync } from "node:fs";
-import { request } from "node:http";
+import { Agent, request } from "node:http";
 import { join } from "node:path";
 import { demoPassword, USERS_FILE } from "../../src/cli/demo-user.js";
 import { localConfig } from "../../src/cli/local-cluster.js";
 import { connect } from "../../src/client/index.js";
-import { type Response, ask, type Ask, LOCK_BODY } from "../protocols/webdav/ask.js";
+import { type Response, ask, type Ask, lock, LOCK_BODY } from "../protocols/webdav/ask.js";
 import { freePorts, TestCluster, until } from "./cluster.js";
 
 const WITHIN_MS = 60_000;
@@ -102,6 +102,42 @@ describe("WebDAV of a cluster", function () {
     assert.deepEqual(new Set(responses), new Set([200, 204, 207]));
     assert.equal(await content("n3", "held"), "new");
   });
+
+  it("neither serves nor forwards what a paused node had received, once its clients have gone on elsewhere", async () => {
+    await cluster.untilReady();
+    const token = await lock(url("n2", "forwarded"), login);
+    const witness = await lock(url("n1", "witness"), login);
+    const conditions = { served: {}, forwarded: { if: `(<${token}>)` } };
+    const puts = await Promise.all(Object.entries(conditions).map((each) => connectedPut(...each)));
+    cluster.signal("n1", "SIGSTOP");
+    const ended = puts.map((send) => send("older"));
+    try {
+      // It is answered only when n1 has been declared down, and its lock has moved.
+      assert.equal(await status("UNLOCK", "n2", "witness", { headers: { "lock-token": witness } }), 204);
+      for (const [path, headers] of Object.entries(conditions))
+        assert.ok((await status("PUT", "n2", path, { headers, body: "newer" })) < 300);
+    } finally {
+      cluster.signal("n1", "SIGCONT");
+    }
+    await Promise.all(ended);
+    await cluster.untilReady();
+    assert.deepEqual([await content("n1", "served"), await content("n1", "forwarded")], ["newer", "newer"]);
+    assert.equal(await status("UNLOCK", "n1", "forwarded", { headers: { "lock-token": token } }), 204);
+  });
+
+  /** A connection that n1 has accepted. It stays open, since a dead host does not see its client close it. */
+  async function connectedPut(path: string, headers: Record<string, string>) {
+    const agent = new Agent({ keepAlive: true, maxSockets: 1 });
+    const send = (method: string, body = "") =>
+      new Promise((resolve) =>
+        request(url("n1", path), { method, headers, agent, auth: `${login.user}:${login.password}` })
+          .on("error", resolve)
+          .on("close", resolve)
+          .end(body),
+      );
+    await send("GET");
+    return (body: string) => send("PUT", body).finally(() => agent.destroy());
+  }
 
   it("refuses nothing while a node is emptied that has a hundred locks and twenty uploads under way", async () => {
     await cluster.untilReady();

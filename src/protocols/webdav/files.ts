@@ -15,8 +15,8 @@ import type { Client, DavSession, Sessions } from "./sessions.js";
 export type Info = v1.IFileInfo;
 
 /** How long a request waits for a response. */
-const RETRY_TIMEOUT_MS = 10_000;
-const PAUSE_MS = 50;
+export const RETRY_TIMEOUT_MS = 10_000;
+export const PAUSE_MS = 50;
 
 export const EVERYBODY = { read: true, write: true, delete: true };
 const ACCESS = {

@@ -6,6 +6,7 @@ import {
   type ServerResponse,
 } from "node:http";
 import { connect, type Socket } from "node:net";
+import { Transform } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import type { Ingress } from "../../access/exposure.js";
 import type { Certificate } from "./certificate.js";
@@ -58,6 +59,13 @@ export interface Target {
   readonly signal: AbortSignal;
 }
 
+/** The node that forwards a request. */
+interface Forwarder {
+  readonly node: string;
+  readonly secret: string;
+  untilLeaseHeld(): Promise<void>;
+}
+
 /** No connection was made: nothing of the request was sent. */
 export class NotReached extends NoResponse {}
 
@@ -73,6 +81,14 @@ async function connectTo({ address, certificate, signal }: Target): Promise<Sock
   }
 }
 
+/** The node may be paused at any point of a request. Node.js sends the headers with the first chunk, or at the end. */
+function leaseGate(from: Forwarder): Transform {
+  return new Transform({
+    transform: (chunk, _, done) => void from.untilLeaseHeld().then(() => done(null, chunk), done),
+    flush: (done) => void from.untilLeaseHeld().then(() => done(), done),
+  });
+}
+
 /**
  * Has another node answer a request, body and all. The user's own login goes along, so that node takes this one's word
  * only for how the client has come.
@@ -82,7 +98,7 @@ export async function forward(
   request: IncomingMessage,
   response: ServerResponse,
   target: Target,
-  from: { readonly node: string; readonly secret: string },
+  from: Forwarder,
   origin: { readonly host: string | undefined; readonly ingress: Ingress },
 ): Promise<void> {
   const headers: Record<string, string | string[]> = { [PASSED_ON]: from.node };
@@ -103,7 +119,7 @@ export async function forward(
     passed.once("response", resolve);
     passed.on("error", reject);
   });
-  const sent = pipeline(request, passed);
+  const sent = pipeline(request, leaseGate(from), passed);
   sent.catch(() => undefined);
   try {
     const result = await responded;

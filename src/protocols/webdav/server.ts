@@ -8,7 +8,7 @@ import { createServer as createTlsServer } from "node:https";
 import type { Socket } from "node:net";
 import type { Ingress } from "../../access/exposure.js";
 import type { FileNode } from "../../filenode/api.js";
-import type { Runtime } from "../../runtime/api.js";
+import type { NodeLease, Runtime } from "../../runtime/api.js";
 import { every, sleep } from "../../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { limits } from "../../wire/limits.js";
@@ -32,6 +32,7 @@ import { withHolder } from "./holders.js";
 import { LockKeeper } from "./lock-keeper.js";
 import { lock, unlock } from "./lock-requests.js";
 import { HttpAuthenticator } from "./login.js";
+import { untilLeaseHeld } from "./node-lease.js";
 import { Origins, type ProxySettings } from "./origin.js";
 import { hasLockHere, ownerElsewhere } from "./owner.js";
 import { NotReached, PASSED_ON, forward } from "./forward.js";
@@ -88,6 +89,7 @@ const FINDER = /^WebDAVFS\//;
 /** What WebDAV stands on. */
 export interface DavParts extends ProxySettings {
   readonly node: FileNode;
+  readonly lease: NodeLease;
   readonly runtime: Runtime;
   readonly users: Users;
   readonly guard: GuessGuard;
@@ -298,6 +300,7 @@ class WebDav {
     const { socket } = request;
     const { view } = this.server;
     for (;;) {
+      await untilLeaseHeld(this.parts, socket);
       const elsewhere = request.headers[PASSED_ON] === undefined ? await ownerElsewhere(exchange) : null;
       if (elsewhere === null) {
         if (!view.takesSessions() && hasLockHere(exchange)) files.stayHere();
@@ -325,7 +328,12 @@ class WebDav {
     const stop = every(runtime.scheduler, TARGET_LOOK_MS, () => {
       if (!view.isServed(address)) down.abort();
     });
-    const from = { node: view.node, secret: this.parts.forwarding?.secret ?? "-" };
+    const { socket } = request;
+    const from = {
+      node: view.node,
+      secret: this.parts.forwarding?.secret ?? "-",
+      untilLeaseHeld: () => untilLeaseHeld(this.parts, socket),
+    };
     await forward(
       request,
       response,

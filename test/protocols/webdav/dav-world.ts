@@ -199,6 +199,7 @@ export class DavWorld {
       {
         ...this.options,
         node,
+        lease,
         runtime: this.runtime,
         users: this.users as Users,
         guard: new GuessGuard(this.runtime),
