@@ -32,6 +32,7 @@ export type Finder =
   | "cluster"
   | "damaged"
   | "scenes"
+  | "replays"
   | "fences"
   | "damagedRocksdb"
   | "rocksdbScenes";
@@ -75,7 +76,7 @@ export const BUGS: readonly KnownBug[] = [
   ...known(REPLICA_BUGS, "cluster"),
   ...known(STORAGE_BUGS, "damaged"),
   ...known(ROCKSDB_BUGS, "damagedRocksdb", "rocksdbScenes"),
-  ...known(FILENODE_BUGS, "cluster", "scenes"),
+  ...known(FILENODE_BUGS, "replays", "cluster", "scenes"),
   // solo-scenes.slow.test.ts finds these.
   ...known(LATE_MEMBER_BUGS),
   ...known(RECLAIM_BUGS),

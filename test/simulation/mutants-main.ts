@@ -1,7 +1,7 @@
 /**
  * `make mutants`: plants one known bug after the other and runs seeds until the simulator notices. Environment:
  * MUTANT=name tries one, or several with commas between; PART=k/n tries every n-th starting with the k-th, for a CI that rotates; SECONDS_EACH bounds the
- * processor time for one (default 300); JSON=file leaves the table. Exits 1 when one survives.
+ * processor time for one (default 600); JSON=file leaves the table. Exits 1 when one survives.
  */
 import { writeFileSync } from "node:fs";
 import { BUGS } from "../mutants/all.js";
@@ -13,7 +13,7 @@ function part(): { readonly k: number; readonly n: number } {
   return { k: k ?? 0, n: n ?? 1 };
 }
 
-const secondsEach = Number(process.env.SECONDS_EACH ?? 300);
+const secondsEach = Number(process.env.SECONDS_EACH ?? 600);
 const names = (process.env.MUTANT ?? "").split(",").filter((name) => name !== "");
 const { k, n } = part();
 const chosen = BUGS.filter(({ foundBy }) => foundBy.length > 0).filter(({ name }, position) =>

@@ -12,6 +12,7 @@ import {
   SCENE_SITUATIONS,
 } from "../../src/testing/cluster-world/index.js";
 import type { RunReport } from "../../src/testing/run-report.js";
+import { runReplayScenes } from "./replay-scenes.js";
 
 /** A world that seeds can be run in. */
 export interface World {
@@ -111,6 +112,7 @@ export const HUNTS = {
   cluster: clusterWorld,
   damaged: damaged(clusterWorld),
   scenes: sceneWorld,
+  replays: { name: "replays", run: runReplayScenes },
   fences: fenceWorld,
   damagedRocksdb: damaged(rocksdbWorld),
   rocksdbScenes: { ...sceneWorld, run: (seed: number) => runCluster(seed, null, true, false, "rocksdb") },

@@ -53,12 +53,18 @@ export const FILENODE_BUGS = {
         "function createFile(vfs, effect, how) {",
         "function createFile(vfs, effect, how) { const file = await vfs.create(effect.path); const { fileId } = await file.stat(); await file.sync(); await file.close(); await vfs.syncDirectory(parentOf(effect.path)); return { fileId, size: 0, directory: false, createAction: v1.CreateAction.CREATED };",
       ],
+      // The simulated creates have no security descriptor, so they take this path.
+      ["filenode/effects/in-place.js", 'how === "resolve" ? await vfs.stat(effect.path) : null', "null"],
     ],
   },
   admitStaleSequence: {
     rule: "files",
     breaks: "a request of an older channel sequence is executed",
-    patches: [["filenode/sessions/channel-sequence.js", 'if (age === "stale")', "if (false)"]],
+    patches: [
+      ["filenode/sessions/channel-sequence.js", 'if (age === "stale")', "if (false)"],
+      // The state machine would reject the request too.
+      ["state/commands/closes.js", 'age === "stale"', "false"],
+    ],
   },
   ignoreOthersLocks: {
     rule: "files",
