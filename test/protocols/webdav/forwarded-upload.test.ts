@@ -29,11 +29,11 @@ describe("a WebDAV upload that a node forwards", () => {
     assert.equal((await ask("OPTIONS", `${other.url}/demo/`)).status, 200);
   });
 
-  for (const [fate, content] of [
+  for (const [outcome, content] of [
     ["is renewed", "first, second"],
     ["was revoked", "before"],
   ])
-    it(`holds the rest of the body while the node lease has lapsed, which then ${fate}`, async () => {
+    it(`holds the rest of the body while the node lease has lapsed, which then ${outcome}`, async () => {
       world = await DavWorld.start("n1", "n2");
       const [owner = assert.fail(), other = assert.fail()] = world.nodes;
       writeFileSync(join(world.share, "plan"), "before");
@@ -52,7 +52,7 @@ describe("a WebDAV upload that a node forwards", () => {
       };
       upload.end(", second");
       await until("the node waits for its lease", 10_000, () => checks > 2);
-      if (fate === "was revoked") other.protocol.abandon?.();
+      if (outcome === "was revoked") other.protocol.abandon?.();
       other.lease.leftMs = () => 1_000;
       await ended;
       await until("the upload has ended", 10_000, () => forwarded.destroyed);
