@@ -109,7 +109,11 @@ scrape_configs: [{ job_name: holdfast, static_configs: [{ targets: ${targets} }]
     const endpoints = cluster.endpoints.split(",");
     // A certificate of ten days and a small disk; nothing else is wrong.
     await fires("HoldfastCertificateEnds", "HoldfastDiskFillsUp");
-    assert.deepEqual(await firing(), ["HoldfastCertificateEnds", "HoldfastDiskFillsUp"]);
+    // Without their `for`, the rules also fire on what passes by itself.
+    await until("no other alert fires", WITHIN_MS, async () => {
+      assert.deepEqual(await firing(), ["HoldfastCertificateEnds", "HoldfastDiskFillsUp"]);
+      return true;
+    });
 
     const pause = { forMs: 3_600_000, reason: "test" };
     await askInTurn({ endpoints, timeoutMs: WITHIN_MS }, "PauseTakeovers", pause);
