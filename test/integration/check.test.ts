@@ -16,7 +16,8 @@ describe("holdfast check failover", function () {
   let cluster: TestCluster;
 
   before(async () => {
-    cluster = await TestCluster.start();
+    // Raft aborts a leadership transfer after an election timeout, and a busy machine can stall for the default one.
+    cluster = await TestCluster.start(3, { electionTicks: 100 });
     await until("all are well", 60_000, async () => (await cluster.cli("status")).code === 0);
   });
   after(() => cluster?.destroy());
