@@ -5,7 +5,7 @@ import { mayReach, maySend, whoMaySend } from "./authorize.js";
 import { cancel } from "./commands/cancel.js";
 import { handlerOf } from "./commands/index.js";
 import { transformSessionId } from "./crypto/encryption.js";
-import { AES_GMAC, signMessage, verifySignature } from "./crypto/signing.js";
+import { signMessage, verifySignature } from "./crypto/signing.js";
 import { type Connection, NOT_NEGOTIATED, type Session } from "./model.js";
 import { type Body, type CompoundState, Request } from "./request.js";
 import { Dialect } from "./wire/dialects.js";
@@ -154,8 +154,14 @@ export class CompoundProcessor {
     const { compound, header, connection } = request;
     const related = (header.Flags & SMB2_FLAGS_RELATED_OPERATIONS) !== 0;
     if (handlerOf(header.Command) === undefined) return STATUS_INVALID_PARAMETER;
-    if (related && compound.session === null) return STATUS_INVALID_PARAMETER;
-    if (!related) {
+    if (related) {
+      if (compound.session === null) return STATUS_INVALID_PARAMETER;
+      // A SESSION_SETUP can name the session of another connection, whose recorded requests must not run here.
+      if (!connection.sessions.has(compound.session.id)) {
+        compound.session = null;
+        return STATUS_USER_SESSION_DELETED;
+      }
+    } else {
       const session = connection.sessions.get(header.SessionId) ?? this.sessionToBind(header);
       if (encryptedBy !== null && session !== encryptedBy && header.SessionId !== 0n)
         throw new MalformedMessage("a request is encrypted with the key of another session");
@@ -166,7 +172,7 @@ export class CompoundProcessor {
     }
     const { session } = compound;
     const signer = session?.signerOf(connection);
-    if (request.signed && signer && !encryptedBy && !verifySignature(packet, signer))
+    if (request.signed && signer && !encryptedBy && !verifySignature(packet.bytes, signer))
       return STATUS_ACCESS_DENIED;
     if (whoMaySend(header.Command) === "anybody") return STATUS_SUCCESS;
     if (!session?.user) return STATUS_USER_SESSION_DELETED;
@@ -317,11 +323,9 @@ class CompoundResponse {
     const length = HEADER + body.reduce((sum, piece) => sum + piece.length, 0);
     const padding = isLast ? 0 : gap(length);
     const isInterim = status === STATUS_PENDING;
-    // An interim response has the MessageId of the final one, and GMAC must not sign two messages under one nonce. Otherwise it is
-    // signed too: clients written in Go, such as rclone, demand it.
-    const maySign = !isInterim || connection.negotiated.signingAlgorithm !== AES_GMAC;
+    // An interim response is signed too: clients written in Go, such as rclone, demand it.
     // The flag is set even where there is no key, as for a deleted session: clients accept the error only so.
-    const isSigned = this.encryptedBy === null && request.signed && maySign;
+    const isSigned = this.encryptedBy === null && request.signed;
     const flags =
       SMB2_FLAGS_SERVER_TO_REDIR |
       (header.Flags & SMB2_FLAGS_PRIORITY_MASK) |
@@ -343,7 +347,7 @@ class CompoundResponse {
     const pieces: [Buffer, ...Uint8Array[]] = [first, ...body];
     if (padding > 0) pieces.push(Buffer.alloc(padding));
     const sign = compound.session?.signerOf(connection);
-    if (isSigned && sign) signMessage(pieces, sign, { ...header, Flags: flags });
+    if (isSigned && sign) signMessage(pieces, sign);
     return pieces;
   }
 }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { NO_HASH, sessionKeys, updatePreauthHash } from "../../protocols/smb/crypto/keys.js";
 import {
-  AES_GMAC,
+  AES_CMAC,
   HMAC_SHA256,
   type Signer,
   SIGNING_ALGORITHMS,
@@ -110,7 +110,7 @@ export class SmbTalker {
   /** Changes a request before it is signed. */
   garble: (body: Buffer) => Buffer = (body) => body;
   private sign: Signer | null = null;
-  private signing = AES_GMAC;
+  private signing = AES_CMAC;
   private isSmb2 = false;
   /** Over the negotiation. */
   private hash: Buffer = NO_HASH;
@@ -173,8 +173,7 @@ export class SmbTalker {
     });
     const bytes = Buffer.concat([head, garbled, Buffer.alloc(fill)]);
     this.sent = bytes;
-    if (this.sign !== null)
-      signMessage([bytes], this.sign, { MessageId: id, Command: command, Flags: allFlags });
+    if (this.sign !== null) signMessage([bytes], this.sign);
     return { id, bytes };
   }
 
@@ -190,10 +189,7 @@ export class SmbTalker {
         head.Command !== SMB2_SESSION_SETUP &&
         head.Status !== STATUS_USER_SESSION_DELETED;
       if (isChecked && head.Flags & SMB2_FLAGS_SIGNED)
-        assert.ok(
-          verifySignature({ header: head, bytes }, this.sign as Signer),
-          `the signature of ${head.MessageId}`,
-        );
+        assert.ok(verifySignature(bytes, this.sign as Signer), `the signature of ${head.MessageId}`);
       if (head.MessageId === ALL_ONES) this.onNotice(response);
       else if (head.Status === STATUS_PENDING) this.interim.push(response);
       else {
@@ -204,7 +200,7 @@ export class SmbTalker {
   }
 
   /** Offers one way to sign, and perhaps a cipher, which it then never uses. */
-  async negotiate(signing = AES_GMAC, cipher = 0): Promise<Response> {
+  async negotiate(signing = AES_CMAC, cipher = 0): Promise<Response> {
     this.signing = signing;
     const contexts = [
       term(1, Buffer.from([1, 0, 32, 0, 1, 0, ...Buffer.alloc(32, 6)])),

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { AES_CMAC, AES_GMAC } from "../../../src/protocols/smb/crypto/signing.js";
+import { AES_CMAC, HMAC_SHA256 } from "../../../src/protocols/smb/crypto/signing.js";
 import {
   SMB2_CHANGE_NOTIFY,
   SMB2_CLOSE,
@@ -140,20 +140,17 @@ describe("SMB: what clients say and hear", () => {
     assert.equal((await anna.connectTree()).status, STATUS_ACCESS_DENIED);
   });
 
-  it("an answer that takes longer is announced, and that is signed where the same message id may sign twice", async () => {
+  it("an interim response is signed, like the final one", async () => {
     const server = await new SmbWorld().server();
-    for (const [signing, expected] of [
-      [AES_CMAC, SMB2_FLAGS_SIGNED],
-      [AES_GMAC, 0],
-    ] as const) {
-      const anna = new SmbClient(server, Buffer.alloc(16, signing));
+    for (const signing of [AES_CMAC, HMAC_SHA256]) {
+      const anna = new SmbClient(server, Buffer.alloc(16, signing + 1));
       await anna.negotiate(signing);
       assert.equal(await anna.logon(), 0);
       await anna.connectTree();
       const { file } = await anna.create("", { disposition: 1, access: 0x1200a9 });
       const told = anna.one(SMB2_CHANGE_NOTIFY, fixed(32, { u32_4: 4_096, b_8: file, u32_24: 1 }));
       await quiet();
-      assert.equal((anna.interim[0]?.header.Flags ?? 0) & SMB2_FLAGS_SIGNED, expected);
+      assert.equal((anna.interim[0]?.header.Flags ?? 0) & SMB2_FLAGS_SIGNED, SMB2_FLAGS_SIGNED);
       await anna.create(`new-${signing}`);
       assert.equal((await told).header.Flags & SMB2_FLAGS_SIGNED, SMB2_FLAGS_SIGNED);
     }

@@ -71,17 +71,12 @@ describe("SMB: signatures and keys have the published values", () => {
   });
 
   it("each way to sign takes a message in pieces", () => {
-    const head = { MessageId: 7n, Command: 9, Flags: 1 };
     const message = Buffer.from("a message that is signed whole or in pieces of any size");
     for (const [name, under] of SIGNING_ALGORITHMS) {
       const sign = under(Buffer.alloc(16, 7));
-      const whole = sign([message], head).toString("hex");
-      assert.equal(
-        sign([message.subarray(0, 21), message.subarray(21)], head).toString("hex"),
-        whole,
-        `${name}`,
-      );
-      assert.notEqual(sign([message.subarray(1)], head).toString("hex"), whole);
+      const whole = sign([message]).toString("hex");
+      assert.equal(sign([message.subarray(0, 21), message.subarray(21)]).toString("hex"), whole, `${name}`);
+      assert.notEqual(sign([message.subarray(1)]).toString("hex"), whole);
     }
   });
 

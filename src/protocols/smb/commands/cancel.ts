@@ -14,7 +14,7 @@ export function cancel(
   const { SessionId, Flags, AsyncId, MessageId } = packet.header;
   const session = connection.sessions.get(SessionId);
   const signer = session?.signerOf(connection);
-  const isAuthentic = isEncrypted || (signer && verifySignature(packet, signer));
+  const isAuthentic = isEncrypted || (signer && verifySignature(packet.bytes, signer));
   const request = inFlight.get(Flags & SMB2_FLAGS_ASYNC_COMMAND ? AsyncId : MessageId);
   if (isAuthentic && request?.compound.session === session) request?.cancel();
 }
