@@ -68,7 +68,8 @@ async function onNewCluster<T>(measure: () => Promise<T>): Promise<T> {
   try {
     return await measure();
   } finally {
-    for (const { client } of users) client.end();
+    // After a failure the list has holes, where clients had not connected yet.
+    for (const { client } of Object.values(users)) client.end();
     await cluster.stop();
     rmSync(directory, { recursive: true, force: true });
   }
