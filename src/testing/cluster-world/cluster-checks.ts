@@ -55,7 +55,9 @@ export class ClusterChecks {
     this.onFullDisk(request, response);
     if (session === null || response.error || request.ping || request.cancel) return;
     const owner = `${node}/${session.ownerIncarnation}`;
-    this.ownership.served(String(session.id), session.epoch ?? 0, owner, startUs, this.world.sim.nowUs);
+    // The log grants a lock. A parked one does not hold up its session's move, so a node that lags may report the grant late.
+    const endUs = request.lock || request.posixLock ? startUs : this.world.sim.nowUs;
+    this.ownership.served(String(session.id), session.epoch ?? 0, owner, startUs, endUs);
   }
 
   /** What frees space, or keeps what was promised, works on the space that was set aside for it. */
