@@ -13,7 +13,7 @@ export const NFS_PROGRAMS: Readonly<Record<string, Program>> = {
     check: "cmp $TREE/1/1 hard; cmp $TREE/1/2 1/2",
   },
   rsync: {
-    run: "rsync -a $TREE/ copy; changes=$(rsync -ai $TREE/ $B/copy); [[ $changes != *'>'* ]]",
+    run: `rsync -a $TREE/ copy; changes=$(rsync -ai $TREE/ $B/copy); echo "$changes"; [[ $changes != *'>'* ]]`,
     check: "diff -r $TREE copy",
   },
   git: {
