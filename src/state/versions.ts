@@ -122,6 +122,8 @@ const FEATURES = {
   posixCreationTimes: 11,
   /** The outcome of a POSIX session's mkdir or symlink describes what it has made. */
   describedOutcomes: 11,
+  /** A lock that was parked is granted only after its own node has drained conflicting I/O too. */
+  parkedLockDrains: 11,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

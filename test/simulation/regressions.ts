@@ -158,4 +158,36 @@ export const situations: Record<keyof typeof REGRESSION_BUGS, () => Promise<void
     await alice.must({ attach: { resume: { context: alice.context() }, reconnects } });
     assert.equal(batches, 1);
   },
+
+  async parkedLockUndrained() {
+    const { n1, n2, alice, handle, trouble } = await stage();
+    const bob = await TestClient.make(2).open(n1);
+    const his = (await bob.openFile("f", { createGuid: guidOf("bob") })).handle ?? null;
+    const carol = await TestClient.make(3).open(n1);
+    const hers = (await carol.openFile("f", { createGuid: guidOf("carol") })).handle ?? null;
+    const lockFirstByte = (how: v1.ILockElement) =>
+      carol.must(
+        { lock: { handle: hers, elements: [{ length: 1, ...how }] } },
+        { request: carol.requestId() },
+      );
+    await lockFirstByte({ exclusive: true });
+    let land = () => {};
+    const landing = new Promise<void>((resolve) => (land = resolve));
+    trouble.storage = (operation) => (operation === "write" ? landing : undefined);
+    const write = bob.must({ write: { handle: his, offset: 1, data: new Uint8Array(1) } });
+    const request = alice.requestId();
+    void alice.ask({ lock: { handle, elements: [{ length: 2, exclusive: true }] } }, { request });
+    await quiet();
+    alice.hangUp();
+    await quiet();
+    const unlock = lockFirstByte({ unlock: true });
+    await quiet();
+    assert.equal((await alice.resume(n2)).error ?? null, null);
+    const isGranted = async () => !!(await alice.must({ resolve: { request } })).resolve?.response?.lock;
+    assert.equal(await isGranted(), false, "granted while a write to the range is in flight");
+    land();
+    await Promise.all([write, unlock]);
+    await quiet();
+    assert.equal(await isGranted(), true);
+  },
 };

@@ -26,7 +26,7 @@ export function effectFinished(core: NodeCore, { share, fileId }: v1.IEffectReco
 }
 
 /**
- * Another node is about to grant a lock or raise a write barrier. This node enforces it from now on and
+ * A lock is about to be granted, or a write barrier to be raised. This node enforces it from now on and
  * drains conflicting I/O; only then may it be granted (semantics.md F2). I/O finds the lock in the state. If
  * the file is not open here, the result of the next open reports the barrier.
  */

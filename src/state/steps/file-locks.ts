@@ -12,9 +12,13 @@ import {
 import { posixLock } from "../rules/posix-locks.js";
 import type { Store } from "../store.js";
 import type { HandleRow } from "../tables/handle-row.js";
+import type { HandleTraits } from "../tables/handles.js";
 import type { PendingRow } from "../tables/records.js";
 import { byId } from "../tables/pending.js";
 import type { Tx } from "../tx.js";
+
+const isMandatoryFor = (other: HandleTraits, locker: HandleRow) =>
+  other.holds && !(other.isPosix && locker.isPosix);
 
 /** Other nodes that serve open handles for which a lock of this one is mandatory, each once, in the order of their names. */
 export function otherNodesOn(tx: Tx, handle: HandleRow): string[] {
@@ -23,8 +27,7 @@ export function otherNodesOn(tx: Tx, handle: HandleRow): string[] {
   const nodes: string[] = [];
   for (;;) {
     const other = handles.find(
-      ({ holds, ownerNode, isPosix }) =>
-        holds && !(isPosix && handle.isPosix) && ownerNode !== here && !nodes.includes(ownerNode),
+      (each) => isMandatoryFor(each, handle) && each.ownerNode !== here && !nodes.includes(each.ownerNode),
     );
     if (other === undefined) return nodes.sort();
     nodes.push(other.ownerNode);
@@ -32,11 +35,21 @@ export function otherNodesOn(tx: Tx, handle: HandleRow): string[] {
 }
 
 /**
- * Other nodes that have to enforce a lock before it is granted: byte-range locks are mandatory, and a node that does not
+ * The nodes that have to enforce a lock before it is granted: byte-range locks are mandatory, and a node that does not
  * know of one would let I/O through. A node that is down runs nothing.
+ *
+ * The handle's own node drains its I/O before it responds, which is enough for a lock that is granted at once. The session of
+ * a parked lock may move, and its client may then hear of the grant from another node.
  */
-export function nodesToPrepare(tx: Tx, handle: HandleRow): v1.INodeIncarnation[] {
-  return upNodes(tx, otherNodesOn(tx, handle));
+export function nodesToPrepare(tx: Tx, handle: HandleRow, isParked: boolean): v1.INodeIncarnation[] {
+  const { share, fileId, ownerNode } = handle;
+  const needsOwnNode =
+    isParked &&
+    tx.has("parkedLockDrains") &&
+    tx.store.handles
+      .among(share, fileId)
+      .some((each) => each !== handle && each.ownerNode === ownerNode && isMandatoryFor(each, handle));
+  return upNodes(tx, [...otherNodesOn(tx, handle), ...(needsOwnNode ? [ownerNode] : [])]);
 }
 
 /** Those of the nodes that are up, as they are now: one that is down runs nothing and is not asked. */

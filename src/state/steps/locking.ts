@@ -212,17 +212,17 @@ function isBehind(tx: Tx, attempt: LockAttempt, wanted: HeldLock): boolean {
 function isPrepared(tx: Tx, attempt: LockAttempt): boolean {
   const pending = attempt.parked;
   if (pending?.r.prepared) return pending.r.preparing.length === 0;
-  return nodesToPrepare(tx, attempt.handle).length === 0;
+  return nodesToPrepare(tx, attempt.handle, pending !== null).length === 0;
 }
 
-/** Announces the ranges to the other nodes; the lock waits for their responses. */
+/** Announces the ranges to the nodes that have to enforce them; the lock waits for their responses. */
 function prepare(tx: Tx, attempt: LockAttempt): v1.ICommandResult {
   const { handle } = attempt;
   const interim = parkLock(tx, attempt, "other nodes, which have the file open");
   const pending = attempt.parked ?? tx.store.pending.byId.get(interim.lock?.pendingId ?? 0);
   if (pending === undefined || pending.r.prepared) return interim;
   pending.r.prepared = true;
-  pending.r.preparing = nodesToPrepare(tx, handle);
+  pending.r.preparing = nodesToPrepare(tx, handle, true);
   tx.store.touch(pending);
   const lockPrepare: v1.ILockPrepare = {
     pendingId: pending.r.id,

@@ -49,4 +49,9 @@ export const REGRESSION_BUGS = {
     breaks: "a session cannot be resumed on a full disk, since batches are rejected there",
     patches: [["replica/log-record.js", "if (batch) return", "if (batch) return true; if (batch) return"]],
   },
+  parkedLockUndrained: {
+    rule: "F2",
+    breaks: "a session's new node confirms a lock while a write to its range is in flight at the old node",
+    patches: [["state/steps/file-locks.js", 'tx.has("parkedLockDrains")', "false"]],
+  },
 } as const satisfies Bugs;

@@ -119,7 +119,7 @@ export const STATE_BUGS = {
   lockWithoutPrepare: {
     rule: "F2",
     breaks: "a lock is granted before other nodes that have the file open enforce it",
-    patches: [["state/steps/file-locks.js", "return upNodes(tx, otherNodesOn(tx, handle));", "return [];"]],
+    patches: [["state/steps/file-locks.js", "...otherNodesOn(tx, handle),", ""]],
   },
   shareCheckOneWay: {
     rule: "F1",
