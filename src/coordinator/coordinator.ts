@@ -7,7 +7,7 @@ import { HoldfastError } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
-import type { Take } from "./api.js";
+import { EventKind, type Take } from "./api.js";
 import { rejectQuery, viewOf } from "./caller-gate.js";
 import { gate } from "./command-gate.js";
 import type { CoordinatorConfig } from "./config.js";
@@ -64,7 +64,12 @@ export class Coordinator {
       () => replica.appliedIndex,
       () => replica.state.cluster().clusterId,
     );
-    this.promises = new LeasePromises(config, runtime.clock, () => replica.state);
+    this.promises = new LeasePromises(
+      config,
+      runtime.clock,
+      () => replica.state,
+      (node, incarnation) => replica.revocations.isDurable(node, incarnation),
+    );
     this.fencing = new Fencing({ ...deps, promises: this.promises });
     this.detector = new FailureDetector({
       config,
@@ -84,6 +89,11 @@ export class Coordinator {
     });
     this.endings = [
       replica.onEvents((events, revision) => this.hub.push(events, revision)),
+      replica.onEvents((events, revision) => {
+        for (const { kind, nodeRecord } of events)
+          if (kind === EventKind.nodeUp)
+            replica.revocations.registered(nodeRecord?.name ?? "", nodeRecord?.incarnation ?? 0, revision);
+      }),
       replica.onResync((revision) => this.hub.resync(revision)),
       replica.onPeerFrame((from, frame) => {
         if (!frame.leaseRevoked) return;
@@ -102,7 +112,13 @@ export class Coordinator {
         if (lateMs > config.leaseMs / 2) this.promises.rejoined(lateMs);
       },
     });
+    this.checkVote();
     this.ticker.start();
+  }
+
+  private checkVote(): void {
+    const { voters, votersOutgoing } = this.replica.status().raft.config;
+    if (![...voters, ...votersOutgoing].includes(this.config.raftId)) this.promises.awaitsPromotion();
   }
 
   private roleChanged(ready: boolean, leaderId: number): void {
@@ -129,16 +145,32 @@ export class Coordinator {
     // A node that is cut off during work on the network keeps the lease that it had. Without a leader nobody could act on a
     // revocation, and this member may be the one that is cut off.
     const mayLapse = !this.replica.state.cluster().pause && this.replica.leader().leaderId !== 0;
-    this.tell(this.promises.revoked(mayLapse));
+    this.checkVote();
+    const revoked = this.promises.revoked(mayLapse);
+    for (const revocation of revoked) if (revocation.fresh) this.persist(revocation);
+    this.tell(revoked);
     this.detector.tick();
     this.fencing.tick();
     this.departures.tick();
   }
 
-  /** Says to the leader which promises have ended. */
-  private tell(revoked: readonly Revocation[]): void {
-    for (const { node, incarnation, heartbeatSilentMs, fresh } of revoked)
-      if (fresh) this.runtime.log.warn({ about: node, incarnation, heartbeatSilentMs }, "node lease revoked");
+  private persist({ node, incarnation, heartbeatSilentMs }: Revocation): void {
+    this.runtime.log.warn({ about: node, incarnation, heartbeatSilentMs }, "node lease revoked");
+    const { revocations, appliedIndex } = this.replica;
+    revocations.add({ node, incarnation, revision: appliedIndex }, () => this.tellAtOnce());
+  }
+
+  private tellAtOnce(): void {
+    this.toldMs = -Infinity;
+    this.tell(this.promises.revoked(false));
+  }
+
+  /** Says to the leader which promises have ended. A process that has ended asks for no lease, so that needs no disk. */
+  private tell(all: readonly Revocation[]): void {
+    const revoked = all.filter(
+      ({ node, incarnation, processEnded }) =>
+        processEnded || this.replica.revocations.isDurable(node, incarnation),
+    );
     const now = this.runtime.clock.monotonicMs();
     if (revoked.length === 0 || now - this.toldMs < REVOKED_REPEAT_MS) return;
     this.toldMs = now;
@@ -231,8 +263,7 @@ export class Coordinator {
     const rejected = this.promises.ended(node, secret);
     if (rejected !== null) return rejected;
     this.runtime.log.warn({ about: node }, "the process of a node has ended");
-    this.toldMs = -Infinity;
-    this.tell(this.promises.revoked(false));
+    this.tellAtOnce();
     return null;
   }
 

@@ -4,6 +4,7 @@ import type { StateView } from "../state/index.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
 import type { CoordinatorConfig } from "./config.js";
+import { MEMBERS_EVERY_MS } from "../wire/lease-term.js";
 import { hex } from "../wire/format.js";
 
 /** A part of the lease in which at least one heartbeat comes from a process that runs. */
@@ -43,8 +44,8 @@ export interface Revocation {
 
 /**
  * The promises of this coordinator to file nodes: "I will not help to declare you dead for one lease time from now".
- * A file node holds its lease while a majority promises. Volatile on purpose: after a restart nothing is revoked for
- * one lease time, so whatever was promised before has run out by then.
+ * A file node holds its lease while a majority promises. Promises are volatile: after a restart nothing is revoked for
+ * one lease time, so whatever was promised before has run out by then. Revocations are durable.
  *
  * An incarnation whose promise has lapsed is revoked and never answered again, whatever it sends later; otherwise a
  * majority could be put together from promises of different moments. So a coordinator that was itself partitioned or paused
@@ -65,6 +66,7 @@ export class LeasePromises {
     private readonly config: CoordinatorConfig,
     private readonly clock: Clock,
     private readonly state: () => StateView,
+    private readonly wasRevoked: (node: string, incarnation: number) => boolean,
   ) {}
 
   /** Answers a heartbeat: a promise from its receipt, or why not. */
@@ -94,10 +96,15 @@ export class LeasePromises {
   rejoined(absentMs: number): void {
     const { leaseMs, reconnectMs } = this.config;
     const now = this.clock.monotonicMs();
-    this.graceEndMs = now + REJOIN_LEASES * leaseMs;
+    this.graceEndMs = Math.max(this.graceEndMs, now + REJOIN_LEASES * leaseMs);
     // TCP's backoff grows with the outage. Heartbeats that arrive at once may have waited in a socket, and prove nothing.
     const untilMs = Math.max(this.reconnect.untilMs, now + Math.min(2 * absentMs, reconnectMs));
     this.reconnect = { sinceMs: now + leaseMs, untilMs };
+  }
+
+  /** This member has no vote. Nodes send it heartbeats only once it has one, and they have read the members again. */
+  awaitsPromotion(): void {
+    this.graceEndMs = this.clock.monotonicMs() + MEMBERS_EVERY_MS + REJOIN_LEASES * this.config.leaseMs;
   }
 
   /**
@@ -147,7 +154,8 @@ export class LeasePromises {
         next: `stop ${name}`,
       });
     const known = this.know(name, incarnation);
-    if (known.revokedMs !== null) return lost(name, incarnation, "its lease expired at this coordinator");
+    if (known.revokedMs !== null || this.wasRevoked(name, incarnation))
+      return lost(name, incarnation, "its lease expired at this coordinator");
     const now = this.clock.monotonicMs();
     if (request.stalledShares?.length) known.healthyMs = null;
     else if (known.healthyMs === null || now - known.aliveMs > this.config.leaseMs) known.healthyMs = now;

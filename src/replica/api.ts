@@ -1,5 +1,6 @@
 import type { Index, RaftStatus, RaftId } from "../raft/index.js";
 import type { StateView } from "../state/index.js";
+import type { Revocations } from "../storage/index.js";
 import type { v1 } from "../wire/index.js";
 
 /** How long and under which conditions a proposal may wait. */
@@ -45,6 +46,8 @@ export interface Replica {
   handOver(): Promise<void>;
   /** One membership change; `ifConfIndex` rejects when the configuration has moved on. */
   changeMembers(change: MemberChange): Promise<v1.IErrorDetail | null>;
+  /** The lease revocations on this member's disk. They are not replicated. */
+  readonly revocations: Revocations;
   /** Sends a frame of the layers above to a peer (lease revocations). */
   sendToPeer(to: RaftId, frame: v1.IPeerFrame): void;
   onPeerFrame(listener: (from: RaftId, frame: v1.IPeerFrame) => void): () => void;

@@ -72,6 +72,7 @@ export type ReplicaStorage = Pick<
   NodeStorage,
   | "loadDurable"
   | "applied"
+  | "revocations"
   | "stateRecords"
   | "persist"
   | "writeState"

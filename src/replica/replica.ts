@@ -115,6 +115,10 @@ export class ReplicaNode implements Replica {
     return this.member.machine;
   }
 
+  get revocations(): Replica["revocations"] {
+    return this.member.storage.revocations;
+  }
+
   get wrongState(): string {
     return this.member.comparison.wrong;
   }

@@ -9,5 +9,6 @@ export { type StateChange } from "./ops.js";
 export { FORMAT_VERSION, type ExpectedIdentity } from "./identity.js";
 export { StateSnapshot, chunkCrc } from "./state-snapshot.js";
 export { type AppliedPosition } from "./records.js";
+export type { Revocations } from "./revocations.js";
 export { DiskGuard, type DiskSpace } from "./disk-guard.js";
 export { directorySpace } from "./directory-space.js";

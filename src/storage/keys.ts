@@ -19,7 +19,14 @@ const RECORD = 0x01;
 const STATE_PREFIX_BYTES = 6;
 
 /** Names of the single records. */
-export type MetaName = "identity" | "fileNode" | "layout" | "hardState" | "receiving" | `peer/${number}`;
+export type MetaName =
+  | "identity"
+  | "fileNode"
+  | "layout"
+  | "hardState"
+  | "receiving"
+  | "revocations"
+  | `peer/${number}`;
 
 /** The key of a single record. */
 export function metaKey(name: MetaName): Buffer {

@@ -14,6 +14,7 @@ import { logKey, logRange, metaKey, stateRange, stateKey, stateKeyOf } from "./k
 import { appliedOp, hardStateOp, noteOp, type StateChange, stateOps } from "./ops.js";
 import { type AppliedPosition, encodeEntry, type Layout, unseal } from "./records.js";
 import { leftovers, recover, recoverLog, type Recovered } from "./recovery.js";
+import { Revocations } from "./revocations.js";
 import { SnapshotReceiver, type Receiving } from "./snapshot-receiver.js";
 import { StateSnapshot } from "./state-snapshot.js";
 import { Sweeper } from "./sweeper.js";
@@ -43,6 +44,7 @@ const NOTHING_FAILED: WriteDone = () => {};
  * After the first failed write every later one fails (lesson L21); the owner stops the node.
  */
 export class NodeStorage {
+  readonly revocations: Revocations;
   readonly #kv: KvStore;
   readonly #world: StorageWorld;
   readonly #queue: CommitQueue;
@@ -70,6 +72,7 @@ export class NodeStorage {
     this.#applied = recovered.applied;
     this.#highestGeneration = recovered.layout.generation;
     this.#readable = recovered.layout.generation;
+    this.revocations = new Revocations(this.#queue, recovered.revocations);
     this.#peers = new PeerDisks(this.#queue, recovered.peers);
     this.#fileNodeIncarnation = recovered.fileNodeIncarnation;
   }

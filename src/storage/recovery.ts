@@ -29,6 +29,7 @@ import {
   type AppliedPosition,
   type Layout,
 } from "./records.js";
+import type { StoredRevocation } from "./revocations.js";
 import type { Receiving } from "./snapshot-receiver.js";
 
 /** Everything that a store holds besides state records, checked. */
@@ -39,6 +40,7 @@ export interface Recovered {
   readonly hardState: HardState;
   readonly applied: AppliedPosition;
   readonly receiving: Receiving | null;
+  readonly revocations: readonly StoredRevocation[];
   readonly peers: Map<number, PeerDisk>;
 }
 
@@ -75,6 +77,7 @@ export async function recover(kv: KvStore): Promise<Recovered> {
     hardState,
     applied,
     receiving: await read(kv, "receiving", decodeJson<Receiving>),
+    revocations: (await read(kv, "revocations", decodeJson<StoredRevocation[]>)) ?? [],
     peers: await readPeers(kv),
   };
 }
@@ -89,6 +92,7 @@ const EMPTY_STORE: Omit<Recovered, "peers" | "fileNodeIncarnation"> = {
     confState: { voters: [], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false },
   },
   receiving: null,
+  revocations: [],
 };
 
 /** Reads the log behind the layout's boundary. Every entry is checked; a gap or a damaged one is fatal (lesson L22). */

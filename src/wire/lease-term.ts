@@ -1,3 +1,5 @@
+/** How often a file node reads which coordinators vote. */
+export const MEMBERS_EVERY_MS = 2000;
 /** Heartbeats whose answers still count. */
 const HEARTBEATS_KEPT = 64;
 

@@ -36,7 +36,12 @@ describe("lease promises", () => {
   it("are kept for one lease from the receipt of a heartbeat and then withdrawn for ever", async () => {
     const world = new World();
     const { view } = nodes(up("a"));
-    const promises = new LeasePromises(config, world.clock, () => view);
+    const promises = new LeasePromises(
+      config,
+      world.clock,
+      () => view,
+      () => false,
+    );
     assert.equal(promises.heartbeat(beat("a"), 3).granted, true);
     await world.pass(999);
     assert.deepEqual(promises.revoked(), []);
@@ -61,7 +66,12 @@ describe("lease promises", () => {
   it("end at once when the companion of that very process reports its end, and for nobody else", async () => {
     const world = new World();
     const { view, byName } = nodes(up("a"), up("b"));
-    const promises = new LeasePromises(config, world.clock, () => view);
+    const promises = new LeasePromises(
+      config,
+      world.clock,
+      () => view,
+      () => false,
+    );
     const secretOf = (text: string) => new TextEncoder().encode(text);
     const withDigest = (node: string, secret: string, incarnation = 1) => ({
       ...beat(node, incarnation),
@@ -88,7 +98,12 @@ describe("lease promises", () => {
   it("are not renewed for a node whose member was removed, and end in their own time; a foreign server needs none", async () => {
     const world = new World();
     const { view, members } = nodes(up("a"), up("b"), { ...up("foreign"), foreign: true });
-    const promises = new LeasePromises(config, world.clock, () => view);
+    const promises = new LeasePromises(
+      config,
+      world.clock,
+      () => view,
+      () => false,
+    );
     for (const name of ["a", "b", "foreign"]) assert.equal(promises.heartbeat(beat(name), 3).granted, true);
     members.delete("a");
     await world.pass(500);
@@ -107,7 +122,12 @@ describe("lease promises", () => {
   it("say how long a node that falls silent is waited for: the rest, and the margin", async () => {
     const world = new World();
     const { view } = nodes(up("a"));
-    const promises = new LeasePromises(config, world.clock, () => view);
+    const promises = new LeasePromises(
+      config,
+      world.clock,
+      () => view,
+      () => false,
+    );
     assert.equal(promises.leftMs("a"), 1_100, "never heard of: a whole lease");
     promises.heartbeat(beat("a"), 3);
     await world.pass(300);
@@ -119,7 +139,12 @@ describe("lease promises", () => {
   it("grant again between the lapse and the look that revokes: only a revocation is final", async () => {
     const world = new World();
     const { view } = nodes(up("a"));
-    const promises = new LeasePromises(config, world.clock, () => view);
+    const promises = new LeasePromises(
+      config,
+      world.clock,
+      () => view,
+      () => false,
+    );
     promises.heartbeat(beat("a"), 3);
     await world.pass(1_500);
     assert.equal(promises.heartbeat(beat("a"), 3).granted, true);
@@ -129,7 +154,12 @@ describe("lease promises", () => {
   it("wait after a long pause for a stream that has yet to reconnect, but not for a node that was heard since", async () => {
     const world = new World();
     const { view } = nodes(up("a"), up("b"));
-    const promises = new LeasePromises({ ...config, reconnectMs: 9_000 }, world.clock, () => view);
+    const promises = new LeasePromises(
+      { ...config, reconnectMs: 9_000 },
+      world.clock,
+      () => view,
+      () => false,
+    );
     const revoked = () => promises.revoked().map(({ node }) => node);
     promises.rejoined(6_000);
     promises.heartbeat(beat("a"), 3);
@@ -144,7 +174,12 @@ describe("lease promises", () => {
     const world = new World();
     const { view } = nodes(up("a"));
     await world.pass(60_000);
-    const promises = new LeasePromises(config, world.clock, () => view);
+    const promises = new LeasePromises(
+      config,
+      world.clock,
+      () => view,
+      () => false,
+    );
     assert.deepEqual(promises.revoked(), []);
     await world.pass(1_000);
     assert.deepEqual(promises.revoked(), []);
@@ -155,7 +190,12 @@ describe("lease promises", () => {
   it("are refused to unknown, older, later and fallen incarnations, each with its reason", () => {
     const world = new World();
     const { byName, view } = nodes(up("a", 5));
-    const promises = new LeasePromises(config, world.clock, () => view);
+    const promises = new LeasePromises(
+      config,
+      world.clock,
+      () => view,
+      () => false,
+    );
     const code = (request: v1.IHeartbeatRequest) => promises.heartbeat(request, 3).error?.code;
     assert.equal(code(beat("b")), ErrorCode.UNKNOWN_NODE);
     assert.equal(code(beat("a", 4)), ErrorCode.LEASE_LOST);
@@ -171,7 +211,12 @@ describe("lease promises", () => {
   it("begin afresh for a new incarnation of a revoked node", async () => {
     const world = new World();
     const { byName, view } = nodes(up("a"));
-    const promises = new LeasePromises(config, world.clock, () => view);
+    const promises = new LeasePromises(
+      config,
+      world.clock,
+      () => view,
+      () => false,
+    );
     promises.heartbeat(beat("a"), 3);
     await world.pass(1_001);
     assert.equal(promises.revoked().length, 1);

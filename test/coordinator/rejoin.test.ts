@@ -3,8 +3,9 @@ import { type Coordinator, coordinatorDefaults, createCoordinator } from "../../
 import type { Scheduler } from "../../src/runtime/index.js";
 import { createStateMachine } from "../../src/state/index.js";
 import { v1 } from "../../src/wire/index.js";
+import { MEMBERS_EVERY_MS } from "../../src/wire/lease-term.js";
 import { limits } from "../../src/wire/limits.js";
-import { TestCluster } from "../replica/cluster.js";
+import { conf, memberRecord, TestCluster } from "../replica/cluster.js";
 
 const SEED = Number(process.env["SEED"] ?? 1);
 const IDS = [1, 2, 3];
@@ -33,7 +34,17 @@ class Hosts {
     return hosts;
   }
 
-  private addCoordinator(id: number): void {
+  /** As after a power failure. */
+  async restart(id: number): Promise<void> {
+    this.coordinators.get(id)?.stop();
+    this.coordinators.delete(id);
+    this.cluster.crash(id);
+    await this.cluster.start(id);
+    this.addCoordinator(id);
+    await this.cluster.converged();
+  }
+
+  addCoordinator(id: number): void {
     const { world } = this.cluster;
     const scheduler: Scheduler = {
       ...world.scheduler,
@@ -138,5 +149,66 @@ describe("a coordinator that rejoins the cluster", () => {
     const { raftId } = await hosts.cluster.ready();
     hosts.isolate(raftId);
     await hosts.cluster.world.until("the leader's node is down", () => hosts.isDown(raftId), 1.2 * leaseMs);
+  });
+});
+
+describe("a revocation of a node's lease", () => {
+  it("outlasts a restart of its coordinator, since the leader still counts it", async () => {
+    const hosts = await Hosts.start();
+    const { raftId } = hosts.cluster.follower();
+    const [revoked, healthy] = othersOf(raftId);
+    hosts.loseHeartbeats(revoked, raftId);
+    await hosts.cluster.world.pass(2 * leaseMs);
+    await hosts.restart(raftId);
+    assert.ok(!hosts.isDown(revoked));
+    assert.deepEqual([hosts.grants(raftId, revoked), hosts.grants(raftId, healthy)], [false, true]);
+  });
+
+  it("counts only once it is on the disk", async () => {
+    const hosts = await Hosts.start();
+    const { cluster } = hosts;
+    const leader = (await cluster.ready()).raftId;
+    const [slow, node] = othersOf(leader);
+    const { kv } = cluster.member(slow);
+    const write = kv.write.bind(kv);
+    const held: Parameters<typeof write>[] = [];
+    kv.write = (...call) => void held.push(call);
+    for (const coordinator of [leader, slow]) hosts.loseHeartbeats(node, coordinator);
+    await cluster.world.pass(2 * leaseMs);
+    assert.deepEqual([hosts.grants(slow, node), hosts.isDown(node)], [false, false]);
+    kv.write = write;
+    for (const call of held) write(...call);
+    await cluster.world.until("the node is down", () => hosts.isDown(node), leaseMs / 10);
+  });
+
+  it("does not concern a new node with the name of a removed one", async () => {
+    const hosts = await Hosts.start();
+    const { cluster } = hosts;
+    const leader = await cluster.ready();
+    const node = { name: "n9", incarnation: 1, grpcAddress: "a:1", foreign: true };
+    await cluster.world.settled(leader.propose({ registerNode: { node } }));
+    await cluster.world.pass(3 * leaseMs);
+    assert.ok(hosts.isDown(9));
+    for (const command of [{ removeNode: { node: "n9" } }, { registerNode: { node } }])
+      assert.ifError((await cluster.world.settled(leader.propose(command))).error);
+    await hosts.restart(cluster.follower().raftId);
+    for (const id of IDS) assert.ok(hosts.grants(id, 9), `n${id}`);
+  });
+
+  it("comes from a new member only after the nodes had time to learn of its vote", async () => {
+    const hosts = await Hosts.start();
+    const { cluster } = hosts;
+    const leader = await cluster.ready();
+    await cluster.add(4, conf());
+    hosts.addCoordinator(4);
+    const change = async (action: "add-learner" | "promote") =>
+      assert.ifError(await cluster.world.settled(leader.changeMembers({ action, member: memberRecord(4) })));
+    await change("add-learner");
+    await cluster.world.pass(10 * leaseMs);
+    await change("promote");
+    await cluster.world.pass(MEMBERS_EVERY_MS + leaseMs);
+    assert.ok(hosts.grants(4, 1));
+    await cluster.world.pass(3 * leaseMs);
+    assert.ok(!hosts.grants(4, 2));
   });
 });

@@ -211,6 +211,20 @@ describe("NodeStorage", () => {
       assert.equal(await again.nextFileNodeIncarnation(), 3);
     });
 
+    it("keeps a revocation through a power failure, and through the replay of the log before it", async () => {
+      const kv = new CrashKv();
+      const { storage } = await opened(kv);
+      await new Promise<void>((done) =>
+        storage.revocations.add({ node: "a", incarnation: 2, revision: 9 }, done),
+      );
+      const { revocations } = (await opened(kv.after(kv.durable))).storage;
+      revocations.add({ node: "a", incarnation: 1, revision: 5 }, assert.fail);
+      revocations.registered("a", 2, 9);
+      assert.ok(revocations.isDurable("a", 2));
+      revocations.registered("a", 2, 10);
+      assert.ok(!revocations.isDurable("a", 2));
+    });
+
     it("shares nothing with another storage in the same process", async () => {
       const [{ storage: one }, { storage: other }] = [
         await opened(new CrashKv()),

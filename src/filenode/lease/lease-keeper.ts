@@ -7,7 +7,7 @@ import { limits } from "../../wire/limits.js";
 import type { NodeLease } from "../api.js";
 import type { Vfs } from "../../vfs/api.js";
 import { Canary } from "../../vfs/canary.js";
-import { LeaseTerm } from "../../wire/lease-term.js";
+import { LeaseTerm, MEMBERS_EVERY_MS } from "../../wire/lease-term.js";
 
 /** Carries heartbeats to coordinators. `send` never throws and never blocks; what cannot be sent is dropped. */
 export interface HeartbeatNetwork {
@@ -67,7 +67,6 @@ interface Stall {
   isOwn: boolean;
 }
 
-const MEMBERS_EVERY_MS = 2000;
 const RETRY_MS = 200;
 /** Heartbeats that come so much later than planned, several in a row, are not sent: the event loop is stuck. */
 const LATE_MS = 500;
