@@ -54,7 +54,9 @@ function readable(): { checkout: string; node: string } {
 function copyProgram(): string {
   const copy = mkdtempSync(join(serviceTmpdir(), "holdfast-copy-"));
   process.once("exit", () => rmSync(copy, { recursive: true, force: true }));
-  const filter = (path: string) => path !== join(checkout, ".git") && path !== copy;
+  // `make up` has its cluster in `data`, with sockets that cannot be copied and keys that must not become public.
+  const excluded = [join(checkout, ".git"), join(checkout, "data"), copy];
+  const filter = (path: string) => !excluded.includes(path);
   cpSync(checkout, join(copy, "holdfast"), { recursive: true, verbatimSymlinks: true, filter });
   cpSync(process.execPath, join(copy, "node"));
   execFileSync("chmod", ["-R", "a+rX", copy]);
