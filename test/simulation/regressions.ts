@@ -9,6 +9,7 @@ import { reject } from "../client/fake-cluster.js";
 import { opened } from "../client/started.js";
 import { guidOf, quiet, TestClient, World } from "../filenode/world.js";
 import type { REGRESSION_BUGS } from "../mutants/bugs/regressions.js";
+import { House, LEASE_MS } from "../coordinator/house.js";
 import { type Client, World as StateWorld } from "../state/harness.js";
 
 /** What goes wrong on the way to the log, or in the storage. */
@@ -189,5 +190,19 @@ export const situations: Record<keyof typeof REGRESSION_BUGS, () => Promise<void
     await Promise.all([write, unlock]);
     await quiet();
     assert.equal(await isGranted(), true);
+  },
+
+  async revokersOfAnySet() {
+    const house = await House.of(1);
+    const { raftId } = await house.cluster.ready();
+    await house.fileNode("n1");
+    const isDownAfterRevocationBy = async (member: number) => {
+      house.coordinators.get(raftId)?.detector.revoked(member, { node: "n1", incarnation: 1 });
+      await house.cluster.world.pass(LEASE_MS);
+      return house.state().node("n1")?.status === v1.NodeStatus.NODE_DOWN;
+    };
+    assert.equal(await isDownAfterRevocationBy(4), false);
+    assert.equal(await isDownAfterRevocationBy(2), false, "declared down by one voter and a former member");
+    assert.equal(await isDownAfterRevocationBy(3), true);
   },
 };

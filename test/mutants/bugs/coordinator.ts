@@ -7,17 +7,6 @@ export const COORDINATOR_BUGS = {
     breaks: "a report of a process's end is believed without its secret",
     patches: [["coordinator/lease-promises.js", "if (shown !== known.endDigest)", "if (false)"]],
   },
-  revokersOfAnySet: {
-    rule: "node leases",
-    breaks: "who has revoked is counted, whether it has a vote or not",
-    patches: [
-      [
-        "coordinator/failure-detector.js",
-        "function isMajority(who, conf) {",
-        "function isMajority(who, conf) { return who.size > conf.voters.length / 2;",
-      ],
-    ],
-  },
   reportedBeforeEnd: {
     rule: "companions",
     breaks: "a companion reports a process that is only stopped",

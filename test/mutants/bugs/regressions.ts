@@ -1,6 +1,6 @@
 import type { Bugs } from "../bug.js";
 
-/** Bugs that the simulator has found in the product. `test/simulation/regressions.ts` stages the situation of each. */
+/** Bugs that the simulator has found in the product, or seldom reaches. `test/simulation/regressions.ts` stages each. */
 export const REGRESSION_BUGS = {
   lockAnswerRejected: {
     rule: "F2",
@@ -53,5 +53,16 @@ export const REGRESSION_BUGS = {
     rule: "F2",
     breaks: "a session's new node confirms a lock while a write to its range is in flight at the old node",
     patches: [["state/steps/file-locks.js", 'tx.has("parkedLockDrains")', "false"]],
+  },
+  revokersOfAnySet: {
+    rule: "node leases",
+    breaks: "who has revoked is counted, whether it has a vote or not",
+    patches: [
+      [
+        "coordinator/failure-detector.js",
+        "function isMajority(who, conf) {",
+        "function isMajority(who, conf) { return who.size > conf.voters.length / 2;",
+      ],
+    ],
   },
 } as const satisfies Bugs;
