@@ -23,10 +23,16 @@ const SHARES = 14;
 const LOG_LINES = 20;
 /**
  * Their default ACLs restrict a group, name the directory's own group, or let no owner write. In 202, the inheritable entries of a
- * Windows ACL match no user. The next three have a mask or a mode that restricts more than the others' bits. In the last, a Windows
- * ACL passes on less to the forced user than to everyone.
+ * Windows ACL match no user. The next three have a mask or a mode that restricts more than the others' bits. Then a Windows
+ * ACL passes on less to the forced user than to everyone, and another passes nothing on. In the last, Samba copies an ACL with a mask.
  */
-const RARE_SEEDS = [114, 115, 116, 118, 202, 662240036, 662240051, 662240065, 1896506553];
+const RARE_SEEDS = [
+  114, 115, 116, 118, 202, 662240036, 662240051, 662240065, 1896506553, 1630600408, 1630600413,
+];
+/** What plain seeds seldom or never draw. FOCUS replays one, with SEED. */
+const FOCUSES = ["inheritance-flags", "inherit-permissions"] as const;
+type Focus = (typeof FOCUSES)[number];
+const FOCUSED_SEEDS = [1, 2, 3, 4];
 const NAMES = ["anna", "ben", "carl", "dora"];
 /** Samba rejects their right password, each for another reason. */
 const REJECTED: readonly Partial<UnixAccount>[] = [
@@ -62,7 +68,10 @@ interface Share extends ProbedShare {
 class Dice {
   private readonly prng: Prng;
 
-  constructor(seed: number) {
+  constructor(
+    seed: number,
+    readonly focus?: Focus,
+  ) {
     this.prng = Prng.fromSeed(seed);
   }
 
@@ -83,9 +92,8 @@ class Dice {
     const bits = () => this.pick([0, 1, 2, 3, 4, 5, 6, 7]);
     if (this.chance(0.2)) return (bits() << 6) | (bits() << 3) | bits();
     if (!directory) return this.pick([0o644, 0o664, 0o666, 0o640, 0o660, 0o600, 0o444, 0o711, 0o755, 0o604]);
-    return this.pick([
-      0o755, 0o775, 0o777, 0o777, 0o2775, 0o2770, 0o770, 0o750, 0o1777, 0o3775, 0o711, 0o773,
-    ]);
+    const common = this.focus === "inherit-permissions" ? [0o2770, 0o2775, 0o3770] : [0o755, 0o775, 0o777];
+    return this.pick([...common, 0o777, 0o2775, 0o2770, 0o770, 0o750, 0o1777, 0o3775, 0o711, 0o773]);
   }
 }
 
@@ -130,9 +138,12 @@ function settingsOf(dice: Dice): string[] {
     [0.5, `directory mask = ${dice.pick(["0770", "0775", "0750", "0700", "0777"])}`],
     [0.1, `force create mode = ${dice.pick(["0060", "0004"])}`],
     [0.1, `force directory mode = ${dice.pick(["0070", "0005"])}`],
-    [0.1, "inherit permissions = yes"],
+    [dice.focus === "inherit-permissions" ? 1 : 0.1, "inherit permissions = yes"],
     [0.1, "inherit acls = yes"],
-    [0.35, "vfs objects = acl_xattr"],
+    [
+      { none: 0.35, "inheritance-flags": 1, "inherit-permissions": 0.1 }[dice.focus ?? "none"],
+      "vfs objects = acl_xattr",
+    ],
     [0.15, "acl_xattr:ignore system acls = yes"],
     [0.25, `hosts allow = 127.0.0.1 ${dice.pick(HOSTS)}`],
     [0.15, `hosts deny = ${dice.pick(HOSTS)}`],
@@ -160,7 +171,7 @@ function makeShare(dice: Dice, { host, accounts, groups }: World, name: string):
     chownSync(each, dice.chance(0.15) ? 0 : dice.pick(accounts).uid, dice.pick(groups).gid);
     chmodSync(each, dice.mode(isDirectory));
     const acl = [
-      ...(dice.chance(0.25) ? entries("") : []),
+      ...(dice.chance(dice.focus === "inherit-permissions" ? 0.6 : 0.25) ? entries("") : []),
       ...(isDirectory && dice.chance(0.2) ? entries("d:") : []),
     ];
     if (acl.length > 0) execFileSync("setfacl", ["-m", acl.join(), each]);
@@ -220,15 +231,18 @@ async function addWindowsAcls(
     WellKnownSid.AUTHENTICATED_USERS,
     WellKnownSid.BUILTIN_USERS,
   ];
+  const isFocus = dice.focus === "inheritance-flags";
+  const directoryFlags = () => (isFocus ? dice.pick([[0], [0], [0, 2], [0, 1]]) : [0, 3, 3]);
   const acls = shares.flatMap((share) =>
     dice.some([...share.directories, ...share.files], 0.5).map((path) => {
-      const flags = share.files.includes(path) ? [0] : [0, 3, 3];
-      const dacl = [...dice.some([false], 0.25), true, true, true, true].map((allow) => ({
+      const flags = share.files.includes(path) ? [0] : directoryFlags();
+      const aces = [...dice.some([false], 0.25), true, true, true, true].map((allow) => ({
         allow,
         flags: dice.pick(flags),
         mask: dice.pick([...NAMED_RIGHTS.values()]),
         sid: dice.pick(sids),
       }));
+      const dacl = isFocus && dice.chance(0.2) ? null : aces;
       return { share, path, descriptor: encodeDescriptor({ control: 0, owner: null, group: null, dacl }) };
     }),
   );
@@ -289,9 +303,14 @@ describe("the import, judged against Samba", function () {
 
   const first = seedOr(1);
   const seeds = Array.from({ length: repeats(1, 36) }, (_, i) => first + i);
-  for (const seed of [...(SOAK ? RARE_SEEDS : []), ...seeds])
-    it(`gives no user more access, and reports each loss: SEED=${seed}`, async () => {
-      const dice = new Dice(seed);
+  const fixed: { seed: number; focus?: Focus }[] = [
+    ...RARE_SEEDS.map((seed) => ({ seed })),
+    ...FOCUSES.flatMap((focus) => FOCUSED_SEEDS.map((seed) => ({ seed, focus }))),
+  ];
+  const asked = FOCUSES.find((focus) => focus === process.env["FOCUS"]);
+  for (const { seed, focus } of [...(SOAK ? fixed : []), ...seeds.map((seed) => ({ seed, focus: asked }))])
+    it(`gives no user more access, and reports each loss: SEED=${seed}${focus ? ` FOCUS=${focus}` : ""}`, async () => {
+      const dice = new Dice(seed, focus);
       const made = (world = await makeWorld(dice));
       const { host } = made;
       const shares = Array.from({ length: SHARES }, (_, i) => makeShare(dice, made, `s${i}`));

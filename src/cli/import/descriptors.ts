@@ -1,6 +1,6 @@
 /** The descriptor that gives a file's users what Samba and the kernel together gave them. */
 import { type Ace, AceFlag, type Descriptor } from "../../acl/descriptor.js";
-import { INHERITABLE, OPEN_TO_ALL } from "../../acl/inheritance.js";
+import { INHERITABLE } from "../../acl/inheritance.js";
 import {
   acesOf,
   EVERYBODY,
@@ -25,7 +25,7 @@ import {
   withOtherWithin,
 } from "./posix-acl.js";
 import type { TakenShare } from "./shares.js";
-import { hasModule } from "./smb-conf.js";
+import { hasModule, isYes } from "./smb-conf.js";
 import { defaultAclStyle } from "./stored-acl.js";
 
 const { BUILTIN_USERS, EVERYONE, CREATOR_OWNER, CREATOR_GROUP, OWNER_RIGHTS } = WellKnownSid;
@@ -50,6 +50,8 @@ export interface Converted {
 
 const allow = (sid: string, mask: number, flags = 0): Ace => ({ allow: true, flags, mask, sid });
 const isEffective = ({ flags }: Ace) => (flags & AceFlag.INHERIT_ONLY) === 0;
+/** Only files or only directories inherit it. Samba leaves such an entry out of the default ACL. */
+const isForOneKind = (ace: Ace) => isInheritable(ace) && (ace.flags & INHERITABLE) !== INHERITABLE;
 
 export class Converter {
   private readonly tokens: Tokens;
@@ -95,7 +97,8 @@ export class Converter {
         );
       // Inheritable entries keep Samba from applying the masks, even if they match no user.
       const passesOnNothing = stored?.dacl?.some(isInheritable) && !aces.some(isInheritable);
-      aces = [...denied, ...(passesOnNothing ? aces : this.newFiles.addTo(aces, file, reach, losses))];
+      const parent = { ...file, hasStoredAcl: stored !== null };
+      aces = [...denied, ...(passesOnNothing ? aces : this.newFiles.addTo(aces, parent, reach, losses))];
     }
     aces = this.forClients(aces, owner);
     if (this.accounts.hasDomain && aces.some((ace) => this.dropsUnknownUsers(ace, reach)))
@@ -156,7 +159,8 @@ export class Converter {
       if (kind === undefined) return sid;
       return kind === "1" ? this.accounts.sidOfUid(Number(id)) : this.accounts.sidOfGid(Number(id));
     };
-    const entries = ((dacl === null ? OPEN_TO_ALL.dacl : dacl) ?? []).filter(
+    // A NULL DACL grants all, and Samba lets nothing inherit that.
+    const entries = (dacl === null ? [allow(EVERYONE, access.all)] : (dacl ?? [])).filter(
       ({ sid }) => sid !== BUILTIN_USERS || this.hasBuiltinUsers,
     );
     return {
@@ -232,11 +236,13 @@ export class Converter {
       const inheritable = aces.filter(isInheritable).map((ace) => ({ ...ace, flags: 0 }));
       return narrow(this.forClients(inheritable, null), reach, this.tokens);
     };
+    const writesAcls = defaultAclStyle(this.share.parameters) === null;
+    const copiesAcl =
+      !writesAcls && directory.defaultAcl.length === 0 && isYes(this.share.parameters, "inherit permissions");
     // Without the right to search new directories, a user reaches nothing in them.
-    const acl = unmasked(directory.defaultAcl).map((entry) =>
+    const acl = unmasked(copiesAcl ? directory.acl : directory.defaultAcl).map((entry) =>
       entry.bits & 1 ? entry : { ...entry, bits: 0 },
     );
-    const writesAcls = defaultAclStyle(this.share.parameters) === null;
     // Where Samba writes no POSIX ACL, the owning group's entry stays, and any user may be in a new file's group.
     const ofGroup = acl.find(({ tag }) => tag === Tag.OWNING_GROUP)?.bits ?? 0;
     const ofNewFile = writesAcls ? this.inheritedPart(acl, stored) : withOtherWithin(acl, ofGroup);
@@ -256,7 +262,27 @@ export class Converter {
       ],
       [],
     );
-    return denied.map((ace) => ({ ...ace, flags: FOR_NEW_ENTRIES }));
+    const forBoth = denied.map((ace) => ({ ...ace, flags: FOR_NEW_ENTRIES }));
+    if (!writesAcls || !stored.dacl?.some(isForOneKind)) return forBoth;
+    const forOneKind = [AceFlag.OBJECT_INHERIT, AceFlag.CONTAINER_INHERIT].flatMap((kind) => {
+      const dacl = stored.dacl?.filter(({ flags }) => flags & kind);
+      const limit = this.asPosixAcl({ ...stored, dacl: isMapped ? dacl?.filter(hasId) : dacl });
+      const beyond = this.deniedBeyond(limit, [...denied, ...inherited(dacl)], null, false);
+      return beyond.map((ace) => ({ ...ace, flags: kind | AceFlag.INHERIT_ONLY }));
+    });
+    return [...forBoth, ...forOneKind];
+  }
+
+  /** What each user keeps of a Windows ACL that Samba writes as a POSIX ACL: only the first class of entries that matches. */
+  private asPosixAcl(stored: Descriptor): Ace[] {
+    const aces = (this.withKnownSids(stored).dacl ?? []).map((ace) => ({ ...ace, flags: 0 }));
+    return this.tokens.map(([user = "", ...others]) => {
+      const groups = [...others, ...this.forced, ...EVERYBODY].filter((sid) => sid !== EVERYONE);
+      const classes = [[user], groups, [EVERYONE]].map((sids) =>
+        aces.filter(({ sid }) => sids.includes(sid)),
+      );
+      return allow(user, rightsIn(classes.find((each) => each.length > 0) ?? [], [user, ...groups]));
+    });
   }
 
   /** Samba names a directory's owner and group in its default ACL. A new file keeps only those whom the Windows ACL passes on. */

@@ -1,7 +1,7 @@
 /** The entries by which a directory gives new files what Samba gave them. */
 import { type Ace, AceFlag } from "../../acl/descriptor.js";
 import { INHERITABLE } from "../../acl/inheritance.js";
-import { inheritableAces, type Reach, reaches } from "../../acl/posix.js";
+import { inheritableAces, type Reach, reaches, rightsIn } from "../../acl/posix.js";
 import { access } from "../../wire/access.js";
 import { WellKnownSid } from "../../wire/sid.js";
 import { type SambaAccounts, type SambaUser, sidsOf } from "./accounts.js";
@@ -14,6 +14,7 @@ import {
   type PosixAcl,
   Tag,
   unmasked,
+  withGroupWithinOther,
   withMode,
   withOtherWithin,
 } from "./posix-acl.js";
@@ -24,6 +25,7 @@ import { defaultAclStyle } from "./stored-acl.js";
 const { CREATOR_OWNER, CREATOR_GROUP } = WellKnownSid;
 const SETGID = 0o2000;
 const OWNER_WRITES = 0o200;
+const GROUP_BITS = 0o070;
 const READ_WRITE = 6;
 
 export const FOR_NEW_ENTRIES = INHERITABLE | AceFlag.INHERIT_ONLY;
@@ -41,6 +43,11 @@ function restricts(acl: PosixAcl): boolean {
   return unmasked(acl).some(({ bits }) => (other & ~bits) !== 0 || (bits !== 0 && (bits & 1) === 0));
 }
 
+interface Directory extends Ownership {
+  /** Samba goes by a Windows ACL that it has stored. */
+  readonly hasStoredAcl: boolean;
+}
+
 export class NewFiles {
   constructor(
     private readonly share: Pick<TakenShare, "parameters" | "clients">,
@@ -48,11 +55,15 @@ export class NewFiles {
   ) {}
 
   /** A directory's entries, with inheritable ones if it has none. `reach` leads into it. What they cannot say goes to `losses`. */
-  addTo(aces: readonly Ace[], directory: Ownership, reach: Reach, losses: string[]): readonly Ace[] {
+  addTo(aces: readonly Ace[], directory: Directory, reach: Reach, losses: string[]): readonly Ace[] {
     const { parameters } = this.share;
     const style = defaultAclStyle(parameters);
     const hasDefaultAcl = directory.defaultAcl.length > 0;
-    if (aces.some(isInheritable)) return this.withGroup(aces, reach, style === null, losses);
+    if (aces.some(isInheritable)) {
+      if (!aces.some(({ flags }) => flags & AceFlag.OBJECT_INHERIT))
+        losses.push("new files in it may give less access than at Samba: only directories inherit its ACL");
+      return this.withGroup(aces, reach, style === null, losses);
+    }
     // There the mode limits what a new file's POSIX ACL grants, in a way that no entries can say.
     const copiesAcl =
       isYes(parameters, "inherit permissions") && directory.acl.some(({ tag }) => tag === Tag.MASK);
@@ -60,13 +71,22 @@ export class NewFiles {
     const ownMode = isYes(parameters, "inherit permissions") ? directory.mode : OWNER_WRITES;
     const fileMode = modeOf(directory.defaultAcl) & ownMode & this.octal("create mask");
     const isUnpredictable = hasDefaultAcl && (fileMode & OWNER_WRITES) === 0;
-    if (style === "windows" || isUnpredictable || (style !== null && (hasDefaultAcl || copiesAcl))) {
+    // Under a stored ACL that passes nothing on, Samba applies the masks, but inside new directories it makes up entries to inherit.
+    const dependsOnDepth = directory.hasStoredAcl && style === null;
+    if (
+      style === "windows" ||
+      isUnpredictable ||
+      dependsOnDepth ||
+      (style !== null && (hasDefaultAcl || copiesAcl))
+    ) {
       if (style !== "windows") losses.push("new files in it are open to their creator alone");
       return [...aces, { allow: true, flags: FOR_NEW_ENTRIES, mask: access.all, sid: CREATOR_OWNER }];
     }
     const copied = isYes(parameters, "inherit permissions") ? directory.acl : [];
     const restrictions = [directory.defaultAcl, copied].filter(restricts);
-    if (restrictions.length > 0 || (ownMode & OWNER_WRITES) === 0)
+    // The copy in a new directory has an open mask, which Samba takes for the group's bits one level further down.
+    const widensGroup = copiesAcl && (directory.mode & GROUP_BITS) !== GROUP_BITS;
+    if (restrictions.length > 0 || widensGroup || (ownMode & OWNER_WRITES) === 0)
       losses.push(
         "new files in it may give less access than at Samba: its default ACL or its mode restricts some users",
       );
@@ -76,9 +96,17 @@ export class NewFiles {
     const inheritsAcl = hasDefaultAcl && isYes(parameters, "inherit acls") && hasGids;
     const isMapped = style === null && (hasModule(parameters, "acl_xattr") || inheritsAcl);
     const [forFiles, forDirectories] = this.posixAcls(directory, isMapped);
-    // An entry for everyone would reach the restricted users too.
-    const limited = (acl: PosixAcl) => withOtherWithin(acl, leastOf(restrictions.flat()));
     const keepsGroup = directory.mode & SETGID && !isMapped;
+    // Linux clears a new directory's setgid bit when Samba copies the ACL to it for a user outside the group.
+    const losesSetgid =
+      keepsGroup && copiesAcl && !hasDefaultAcl && this.letsNonMembersAdd(aces, directory, reach);
+    if (losesSetgid)
+      losses.push("new files in it give their group no more than others: not all who add files are in it");
+    const limited = (acl: PosixAcl) => {
+      // An entry for everyone would reach the restricted users too.
+      const within = withOtherWithin(acl, leastOf(restrictions.flat()));
+      return losesSetgid ? withGroupWithinOther(within) : within;
+    };
     const owners = {
       owner: CREATOR_OWNER,
       group: keepsGroup ? this.accounts.sidOfGid(directory.gid) : CREATOR_GROUP,
@@ -89,6 +117,16 @@ export class NewFiles {
       style === null && hasModule(parameters, "acl_xattr"),
     );
     return [...aces, ...this.withGroup(inheritable, reach, isMapped, losses)];
+  }
+
+  private letsNonMembersAdd(aces: readonly Ace[], { gid }: Ownership, reach: Reach): boolean {
+    const { users, forcedUser, forcedGroup } = this.share.clients;
+    if (forcedUser !== null) return false;
+    const forced = forcedGroup?.onlyMembers === false ? [forcedGroup.sid] : [];
+    return users
+      .map((user) => [...sidsOf(user), ...forced])
+      .filter((sids) => reaches(sids, reach) && rightsIn(aces, sids) & access.writeData)
+      .some((sids) => !sids.includes(this.accounts.sidOfGid(gid)));
   }
 
   private octal(parameter: string): number {

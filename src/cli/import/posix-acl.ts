@@ -212,3 +212,10 @@ export function leastOf(acl: PosixAcl): number {
 export function withOtherWithin(acl: PosixAcl, bits: number): PosixAcl {
   return acl.map((entry) => (entry.tag === Tag.OTHER ? { ...entry, bits: entry.bits & bits } : entry));
 }
+
+export function withGroupWithinOther(acl: PosixAcl): PosixAcl {
+  const other = modeOf(acl) & 7;
+  return acl.map((entry) =>
+    entry.tag === Tag.OWNING_GROUP ? { ...entry, bits: entry.bits & other } : entry,
+  );
+}
