@@ -24,10 +24,11 @@ const LOG_LINES = 20;
 /**
  * Their default ACLs restrict a group, name the directory's own group, or let no owner write. In 202, the inheritable entries of a
  * Windows ACL match no user. The next three have a mask or a mode that restricts more than the others' bits. Then a Windows
- * ACL passes on less to the forced user than to everyone, and another passes nothing on. In the last, Samba copies an ACL with a mask.
+ * ACL passes on less to the forced user than to everyone, and another passes nothing on. In the last two, Samba copies an ACL
+ * with a mask, and a default ACL lets no owner read.
  */
 const RARE_SEEDS = [
-  114, 115, 116, 118, 202, 662240036, 662240051, 662240065, 1896506553, 1630600408, 1630600413,
+  114, 115, 116, 118, 202, 662240036, 662240051, 662240065, 1896506553, 1630600408, 1630600413, 820810002,
 ];
 /** What plain seeds seldom or never draw. FOCUS replays one, with SEED. */
 const FOCUSES = ["inheritance-flags", "inherit-permissions"] as const;

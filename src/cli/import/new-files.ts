@@ -86,7 +86,10 @@ export class NewFiles {
     const restrictions = [directory.defaultAcl, copied].filter(restricts);
     // The copy in a new directory has an open mask, which Samba takes for the group's bits one level further down.
     const widensGroup = copiesAcl && (directory.mode & GROUP_BITS) !== GROUP_BITS;
-    if (restrictions.length > 0 || widensGroup || (ownMode & OWNER_WRITES) === 0)
+    const restrictsOwner = [directory.defaultAcl, copied]
+      .flat()
+      .some(({ tag, bits }) => tag === Tag.OWNER && bits !== 7);
+    if (restrictions.length > 0 || widensGroup || restrictsOwner)
       losses.push(
         "new files in it may give less access than at Samba: its default ACL or its mode restricts some users",
       );
