@@ -19,5 +19,5 @@ export const GROWN: Readonly<Record<Release, readonly string[]>> = {
   "93b55f2": ["uses client.processRuntime", "uses testing.SimProcess"],
   "8172e4c2": [],
   ee0a8eae: [],
-  "5538047b": [],
+  "0481aa60": [],
 };
