@@ -174,8 +174,7 @@ describe("moving from Samba", function () {
     await node.cluster.destroy();
     node = undefined;
     execFileSync("find", [share, "-name", ".holdfast*", "-prune", "-exec", "rm", "-r", "{}", "+"]);
-    for (const command of commandsOf("operating/moving-from-samba.md", /^setfacl /))
-      await outputOf(runProgram(inside(...command)));
+    await outputOf(runProgram(inside("setfacl", "--restore=office.acl")));
     assert.equal(posix(), before);
   });
 

@@ -38,11 +38,7 @@ export async function importFiles(
   options: ImportFilesOptions,
 ): Promise<number> {
   const { apply = false, undo = "" } = options;
-  if (options.reverse)
-    throw usageError(
-      "--reverse needs --modes",
-      "for a Samba share, give the file of --undo to setfacl --restore",
-    );
+  if (options.reverse) throw usageError("--reverse needs --modes", "add --modes");
   if (apply && undo === "")
     throw usageError(
       "--apply changes owners and modes, and needs a file to record them in",
@@ -94,7 +90,7 @@ export async function importFiles(
     findings.say(context);
     context.say(
       apply
-        ? printable(`Done. To get the old owners and modes back: setfacl --restore=${quoted(undo)}`)
+        ? printable(`Done. The old owners and modes are recorded in ${quoted(undo)}`)
         : "Dry run. To change the files, stop Samba and add --undo FILE --apply.",
     );
     return problems.length === 0 ? EXIT.ok : EXIT.degraded;
