@@ -124,6 +124,9 @@ const FEATURES = {
   describedOutcomes: 11,
   /** A lock that was parked is granted only after its own node has drained conflicting I/O too. */
   parkedLockDrains: 11,
+
+  /** An entry clears the revocations of a node lease that no majority shares. */
+  reinstatedLeases: 12,
 } as const;
 
 export type Feature = keyof typeof FEATURES;
