@@ -5,13 +5,13 @@ import type { NfsParts } from "../protocols/nfs/model.js";
 import { nfsProtocol } from "../protocols/nfs/server.js";
 import { DIALECTS } from "../protocols/smb/wire/dialects.js";
 import { smbProtocol } from "../protocols/smb/server.js";
-import { supports } from "../state/versions.js";
 import { services } from "../wire/services.js";
 import { consoleUserOf } from "./console-pass.js";
 import { webdav } from "./dav.js";
 import type { ProtocolParts } from "./protocol-listener.js";
 import { networkInterfacesAt } from "./network-interfaces.js";
 import { virtualIpsIn } from "./virtual-ips/virtual-ips.js";
+import { nfsWiring, smbWiring } from "./wiring.js";
 
 /** The ways in that this node's configuration asks for. */
 export function protocolsOf(parts: ProtocolParts): readonly Protocol[] {
@@ -31,20 +31,10 @@ function smb({
   if (config.smb === undefined) return [];
   const { listen, encrypt, minDialect, multichannel } = config.smb;
   const parts = {
-    name: config.name,
-    runtime,
-    node: fileNode,
+    ...smbWiring({ name: config.name, runtime, replica }, fileNode),
     users,
     guard: users.guard,
     domain,
-    shares: () =>
-      replica.state.cluster().shares.filter(({ name }) => fileNode.shareNames.includes(name ?? "")),
-    isDrained: () => replica.state.node(config.name)?.draining === true,
-    hasQuorum: (deadlineMs: number) =>
-      replica.readBarrier(deadlineMs).then(
-        () => true,
-        () => false,
-      ),
     encrypt,
     minDialect: DIALECTS[minDialect],
     multichannel,
@@ -57,21 +47,10 @@ function smb({
 function nfs({ config, runtime, replica, fileNode, listenerAt }: ProtocolParts): readonly Protocol[] {
   if (config.nfs === undefined) return [];
   const parts: NfsParts = {
-    runtime,
-    node: fileNode,
+    ...nfsWiring({ name: config.name, runtime, replica }, fileNode),
     shares: () => config.shares.map(({ name }) => name),
-    clusterUid: () => replica.state.cluster().uid ?? "",
-    revision: () => replica.appliedIndex,
-    catchesUp: (withinMs) =>
-      replica.readBarrier(runtime.clock.monotonicMs() + withinMs).then(
-        () => true,
-        () => false,
-      ),
-    isSoleWriter: (use, revision) => replica.state.isSoleWriter(use, revision),
-    keepsClientRecords: () => supports(replica.state.cluster(), "clientRecords"),
     furtherAddresses: virtualIpsIn(config).slice(1),
     stateMs: config.options.nfsStateMs,
-    isDrained: () => replica.state.node(config.name)?.draining === true,
   };
   return [nfsProtocol(parts, listenerAt(config.nfs.listen, "NFS"))];
 }

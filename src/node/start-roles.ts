@@ -2,19 +2,14 @@ import {
   type Coordinator,
   coordinatorDefaults,
   coordinatorHandlers,
-  createCoordinator,
-  LEAVING,
-  localCoordinatorClient,
-  Transfers,
-  Witness,
+  type Transfers,
   witnessHandlers,
 } from "../coordinator/index.js";
-import { DEFER_MS, DELEGATE_AFTER } from "../filenode/options.js";
 import { stuckEffects } from "../filenode/effects/runs.js";
 import { createFileNode } from "../filenode/file-node.js";
 import { GrpcHeartbeats } from "../filenode/lease/grpc-heartbeat.js";
 import type { RejectedOpen } from "../filenode/files/rejected-opens.js";
-import { LeaseKeeper } from "../filenode/lease/lease-keeper.js";
+import type { LeaseKeeper } from "../filenode/lease/lease-keeper.js";
 import type { Domain } from "../auth/domain/domain.js";
 import type { Users } from "../auth/users/users.js";
 import type { Replica } from "../replica/api.js";
@@ -22,7 +17,6 @@ import type { Runtime } from "../runtime/index.js";
 import { sleep } from "../runtime/wait.js";
 import type { Vfs } from "../vfs/api.js";
 import type { ChannelSecurity } from "../wire/channels.js";
-import { limits } from "../wire/limits.js";
 import { services } from "../wire/services.js";
 import type { NodeConfig } from "./config.js";
 import { consoleLabels } from "./console.js";
@@ -30,7 +24,6 @@ import { NodeExitError } from "../runtime/exit-codes.js";
 import { davLabels } from "./dav.js";
 import { type NodeFence, nodeFence } from "./node-fence.js";
 import type { WatchdogClient } from "./watchdog.js";
-import { CONNECT_MS, SILENCE } from "../rpc/dial.js";
 import type { GrpcServer } from "../rpc/server/server.js";
 import { monitorFactory, startShares } from "./shares/open-shares.js";
 import { protocolsOf } from "./protocols.js";
@@ -46,6 +39,14 @@ import type { Protocol } from "../protocols/api.js";
 import { ClientListener } from "./virtual-ips/client-listener.js";
 import { virtualIpLabels } from "./virtual-ips/plan.js";
 import { virtualIpsIn } from "./virtual-ips/virtual-ips.js";
+import {
+  type CoordinatorRole,
+  coordinatorTimes,
+  fileNodeWiring,
+  handOver,
+  wireCoordinator,
+  wireLease,
+} from "./wiring.js";
 
 /** What the roles stand on. */
 export interface RoleParts {
@@ -100,13 +101,9 @@ export interface Roles {
   hangUp(): Promise<void>;
 }
 
-/** How long a stopping node tries to give its sessions away; without a quorum it cannot, and its lease runs out instead. */
-const LEAVE_WITHIN_MS = 1_000;
-/** How long it stays a member for clients that have gone and ask for nothing, and how often it looks. */
+/** How long a stopping node stays a member for clients that have gone and ask for nothing, and how often it looks. */
 const STAY_MS = 500;
 const STAY_LOOK_MS = 20;
-/** A CephFS mount leaves a dead monitor within 40 s, and a GlusterFS mount drops a dead brick after 42 s. */
-const STORAGE_RECOVERY_MS = 45_000;
 
 /** Starts coordinator and file node and puts their services on the server. */
 export async function startRoles(parts: RoleParts, grpc: GrpcServer): Promise<Roles> {
@@ -120,7 +117,7 @@ export async function startRoles(parts: RoleParts, grpc: GrpcServer): Promise<Ro
     ...(config.fence.copyOnTakeover ? { fence: "copy-on-takeover" } : {}),
   };
   const fence = nodeFence(parts, labels);
-  const coordinator = createCoordinator({
+  const role = wireCoordinator({
     runtime,
     replica,
     config: {
@@ -128,27 +125,17 @@ export async function startRoles(parts: RoleParts, grpc: GrpcServer): Promise<Ro
       raftId: config.member.raftId,
       name: config.name,
       clusterId: config.cluster.id,
-      leaseMs: config.options.leaseMs,
-      leaseMarginMs: config.options.leaseMarginMs,
-      reconnectMs: SILENCE.keepaliveMs + SILENCE.timeoutMs + CONNECT_MS,
-      storageRecoveryMs: (config.fence.ceph ?? config.fence.gluster) ? STORAGE_RECOVERY_MS : 0,
-      callTimeoutMs: config.options.proposalTimeoutMs,
+      ...coordinatorTimes(config.options, (config.fence.ceph ?? config.fence.gluster) !== undefined),
     },
     ...fence?.forCoordinator,
   });
+  const { coordinator, witness, transfers } = role;
   grpc.add({
     name: "Coordinator",
     definition: services.Coordinator,
     handlers: coordinatorHandlers(coordinator, runtime.clock),
   });
-  const { hub } = coordinator;
-  const witness = new Witness({ runtime, node: config.name, state: () => replica.state, hub });
   grpc.add({ name: "Witness", definition: services.Witness, handlers: witnessHandlers(witness) });
-  const transfers = new Transfers({
-    runtime,
-    replica,
-    leaseLeftMs: (node) => coordinator.promises.leftMs(node),
-  });
   const fenceProblems = () => [...coordinator.fencing.problems(), ...(fence?.problems() ?? [])];
   if (!config.roles.includes("file-node")) {
     coordinator.stalledToo = () => true;
@@ -178,7 +165,7 @@ export async function startRoles(parts: RoleParts, grpc: GrpcServer): Promise<Ro
       hangUp: async () => undefined,
     };
   }
-  return startFileNode({ ...parts, labels, fence, fenceProblems }, grpc, coordinator, transfers);
+  return startFileNode({ ...parts, labels, fence, fenceProblems }, grpc, role);
 }
 
 interface FileNodeParts extends RoleParts {
@@ -188,15 +175,10 @@ interface FileNodeParts extends RoleParts {
   fenceProblems(): string[];
 }
 
-async function startFileNode(
-  parts: FileNodeParts,
-  grpc: GrpcServer,
-  coordinator: Coordinator,
-  transfers: Transfers,
-): Promise<Roles> {
+async function startFileNode(parts: FileNodeParts, grpc: GrpcServer, role: CoordinatorRole): Promise<Roles> {
   const { config, runtime, labels, fence } = parts;
   const { log } = runtime;
-  const client = localCoordinatorClient(coordinator);
+  const { coordinator, transfers } = role;
   let stopped = false;
   /** Sessions that were given away, with a client that went there. */
   let given: readonly number[] = [];
@@ -214,9 +196,7 @@ async function startFileNode(
     name: config.name,
     heartbeat: (request) => coordinator.heartbeat(request),
   });
-  const lease: LeaseKeeper = new LeaseKeeper({
-    runtime,
-    coordinator: client,
+  const lease: LeaseKeeper = wireLease(role, {
     network,
     shares: new Map(),
     node: {
@@ -238,7 +218,7 @@ async function startFileNode(
       heartbeatMs: config.options.leaseHeartbeatMs,
       marginMs: config.options.leaseMarginMs,
     },
-    unserved: () => parts.replica.wrongState || served.unserved,
+    unserved: () => served.unserved,
     inUse: () => fileNode.core.sessions.size > 0,
     onRegistered() {
       // It serves from here on, so its watchdog has to know whom to tell of its end.
@@ -248,7 +228,6 @@ async function startFileNode(
     },
   });
   if (fence !== null) fence.lease = lease;
-  coordinator.stalledToo = (stalled) => lease.stalledToo(stalled);
   const shares = new Map<string, Vfs>();
   const snapshots = new SnapshotWatch(runtime.clock);
   const served: ServedShares = new ServedShares({
@@ -282,15 +261,8 @@ async function startFileNode(
     );
   const { replica, security, users, domain, rights } = parts;
   const fileNode = createFileNode({
+    ...fileNodeWiring(role),
     deferCommits: config.deferCommits,
-    deferMs: DEFER_MS,
-    delegateAfter: DELEGATE_AFTER,
-    node: config.name,
-    runtime,
-    coordinator: client,
-    lockAgainst: (io) => replica.state.lockAgainst(io),
-    isUntouched: (handle, revision) => replica.state.isUntouched(handle, revision),
-    cluster: () => replica.state.cluster(),
     lease,
     shares,
     fence: config.fence.copyOnTakeover ? "copy-on-takeover" : "none",
@@ -372,36 +344,9 @@ async function startFileNode(
     rejectedOpens: () => fileNode.core.rejectedOpens.list(),
     async stop() {
       stopped = true;
-      // First what can be done while everybody is served.
-      const nextOwner = (session: number) => replica.state.nextOwner(session);
-      for (const protocol of protocols) protocol.prepareStop?.();
-      await Promise.all([fileNode.prepareStop(nextOwner), replica.handOver()]);
-      await Promise.all(protocols.map((protocol) => protocol.drain()));
-      const quiet = await fileNode.endCalls();
-      // From here on nothing is served and nothing is in the kernel, so the sessions may go at once instead of after the
-      // lease. Where something still is, a new owner would take it back and then see it land: the lease has to run out.
-      const sessionsMax = limits.takeoverSessionsWanted;
-      const leave = { node: config.name, incarnation: lease.incarnation, cause: LEAVING, sessionsMax };
-      lease.stop();
-      // One that never served has nothing to give away.
-      if (lease.incarnation === 0) parts.watchdogClient.leave();
-      else if (quiet) {
-        const leaving = coordinator.execute(
-          { nodeDown: { ...leave, wallTime: new Date().toISOString() } },
-          runtime.clock.monotonicMs() + LEAVE_WITHIN_MS,
-        );
-        const sent = await fileNode.sendAway(nextOwner);
-        const left = await leaving;
-        if (left.error) log.warn({ error: left.error.message }, "sessions could not be handed over");
-        else {
-          given = sent;
-          parts.watchdogClient.leave();
-        }
-      } else
-        log.warn(
-          {},
-          "calls are still in flight: the sessions are not handed over, the lease expires instead",
-        );
+      const sent = await handOver(role, { lease, fileNode, protocols });
+      given = sent ?? [];
+      if (sent !== null) parts.watchdogClient.leave();
       revocation.stop();
       fileNode.close();
       served.stop();

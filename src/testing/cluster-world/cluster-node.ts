@@ -1,15 +1,16 @@
-import { coordinatorDefaults, createCoordinator, localCoordinatorClient } from "../../coordinator/index.js";
-import { Transfers } from "../../coordinator/transfers.js";
-import { Witness } from "../../coordinator/witness.js";
+import type { CoordinatorConfig } from "../../coordinator/config.js";
+import { coordinatorDefaults } from "../../coordinator/index.js";
+import type { Transfers } from "../../coordinator/transfers.js";
+import type { FileNodeOptions } from "../../filenode/core.js";
+import { type CoordinatorRole, fileNodeWiring, wireCoordinator, wireLease } from "../../node/wiring.js";
 import { EFFECTS_DIRECTORY } from "../../vfs/paths.js";
-import { DEFER_MS } from "../../filenode/options.js";
-import { createFileNode } from "../../filenode/file-node.js";
-import { type HeartbeatNetwork, LeaseKeeper } from "../../filenode/lease/lease-keeper.js";
+import { createFileNode, type FileNodeImpl } from "../../filenode/file-node.js";
+import type { HeartbeatNetwork, LeaseKeeper } from "../../filenode/lease/lease-keeper.js";
 import { SelfFence } from "../../filenode/lease/self-fence.js";
 import type { Vfs } from "../../vfs/api.js";
 import { shareGate, ShareRoot } from "../../vfs/share-gate.js";
 import type { Coordinator } from "../../coordinator/index.js";
-import type { Runtime } from "../../runtime/api.js";
+import type { Log, Runtime } from "../../runtime/api.js";
 import { createReplica, type ReplicaConfig, replicaDefaults } from "../../replica/index.js";
 import type { ReplicaNode } from "../../replica/replica.js";
 import { createStateMachine, EventKind, NEWEST_LEVEL, type StateMachine } from "../../state/index.js";
@@ -61,7 +62,7 @@ export interface ClusterParts {
   readonly remembersDisks?: boolean;
   readonly companions?: Companions;
   /** Null or absent: the cluster has no fence. */
-  readonly fences?: Fences | null;
+  readonly fences?: Pick<Fences, "comparesStalls" | "fence" | "mountOf" | "takenOver" | "watch"> | null;
   /** An incarnation of a node is declared down. */
   declaredDown?(name: string, incarnation: number): void;
   /** A node's process ended by itself, with one of `NODE_EXIT`. */
@@ -111,10 +112,14 @@ export class ClusterNode {
   retired = false;
   /** It ended with a code that asks for a person: its supervisor does not start it again. */
   condemned = false;
+  /** Where its processes differ from the defaults. */
+  protected readonly coordinatorConfig: Partial<CoordinatorConfig> = {};
+  protected readonly fileNodeOptions: Partial<FileNodeOptions> = { delegateAfter: 2 };
+  protected readonly log: Log | undefined;
 
   constructor(
     readonly id: number,
-    private readonly parts: ClusterParts,
+    protected readonly parts: ClusterParts,
     rate: number,
     /** It is added to a cluster that is there: it starts with no members, and gets them by a snapshot. */
     private readonly joins = false,
@@ -150,7 +155,12 @@ export class ClusterNode {
     if (this.process !== null || this.retired || this.condemned) return;
     this.life++;
     const { sim } = this.parts;
-    const process = new SimProcess(sim, this.clock, sim.seeds.stream(`process ${this.id}.${this.life}`));
+    const process = new SimProcess(
+      sim,
+      this.clock,
+      sim.seeds.stream(`process ${this.id}.${this.life}`),
+      this.log,
+    );
     this.process = process;
     this.secret = this.parts.companions?.secretFor(this) ?? null;
     this.inKernel = { changes: 0 };
@@ -255,23 +265,19 @@ export class ClusterNode {
       }
     });
     const selfFence = new SelfFence(runtime.scheduler, () => this.lease);
-    const coordinator = createCoordinator({
+    const role = wireCoordinator({
       runtime,
       replica,
-      config: { ...coordinatorDefaults, raftId: id, name, clusterId: "sim" },
+      config: { ...coordinatorDefaults, ...this.coordinatorConfig, raftId: id, name, clusterId: "sim" },
       ...(fences && { fence: (node) => fences.fence(this, node), stopOwn: (own) => selfFence.stop(own) }),
     });
+    const { coordinator } = role;
     this.coordinator = coordinator;
-    this.transfers = new Transfers({ runtime, replica });
-    const { hub } = coordinator;
-    const witness = new Witness({ runtime, node: name, state: () => replica.state, hub });
-    const client = localCoordinatorClient(coordinator);
+    this.transfers = role.transfers;
     const shares = new Map([["demo", this.vfs(process, parts.share)]]);
     for (const { record, share } of parts.moreShares ?? [])
       shares.set(record.name ?? "", this.vfs(process, share));
-    const lease = new LeaseKeeper({
-      runtime,
-      coordinator: client,
+    const lease = wireLease(role, {
       network: this.heartbeats(process),
       shares,
       node: { name, grpcAddress: addressOf(id), httpAddress: "", labels: {}, shares: [...shares.keys()] },
@@ -284,25 +290,31 @@ export class ClusterNode {
       onRegistered: () => fileNode.start(),
     });
     this.lease = lease;
-    if (fences?.comparesStalls) coordinator.stalledToo = (stalled) => lease.stalledToo(stalled);
+    if (!fences?.comparesStalls) coordinator.stalledToo = () => false;
     const gated = ([share, vfs]: [string, Vfs]) => {
       const root = new ShareRoot(share).replace(vfs);
       return [share, shareGate(root, undefined, { name, lease, changes: selfFence.changes })] as const;
     };
     const served = fences ? new Map([...fences.watch(this, shares)].map(gated)) : shares;
     const fileNode = createFileNode({
-      node: name,
-      runtime,
-      coordinator: client,
-      lockAgainst: (io) => replica.state.lockAgainst(io),
-      isUntouched: (handle, revision) => replica.state.isUntouched(handle, revision),
-      cluster: () => replica.state.cluster(),
+      ...fileNodeWiring(role),
       lease,
       shares: served,
       deferCommits: this.defersCommits,
-      deferMs: DEFER_MS,
-      delegateAfter: 2,
+      ...this.fileNodeOptions,
     });
+    await this.serve(process, role, lease, fileNode);
+  }
+
+  /** Takes clients, and registers. */
+  protected async serve(
+    process: SimProcess,
+    role: CoordinatorRole,
+    lease: LeaseKeeper,
+    fileNode: FileNodeImpl,
+  ): Promise<void> {
+    const { parts, id } = this;
+    const { name, runtime, replica, witness } = role;
     const smb = smbListener({
       name,
       runtime,
