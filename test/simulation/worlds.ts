@@ -12,6 +12,7 @@ import {
   SCENE_SITUATIONS,
 } from "../../src/testing/cluster-world/index.js";
 import type { RunReport } from "../../src/testing/run-report.js";
+import { LEAN_SITUATIONS, runLean } from "./lean/run.js";
 import { runReplayScenes } from "./replay-scenes.js";
 
 /** A world that seeds can be run in. */
@@ -97,6 +98,15 @@ export const posixWorld: World = {
   run: (seed, sink = null) => runCluster(POSIX_SEEDS_FROM + seed, sink),
 };
 
+/** Few clients and many faults, some of which last while the clients have to make progress. */
+export const leanWorld: World = {
+  name: "lean",
+  situations: LEAN_SITUATIONS,
+  seedsForSituations: 60,
+  situationSeeds: [],
+  run: runLean,
+};
+
 export const WORLDS: readonly World[] = [
   coreWorld,
   clusterWorld,
@@ -104,6 +114,7 @@ export const WORLDS: readonly World[] = [
   sceneWorld,
   fenceWorld,
   posixWorld,
+  leanWorld,
 ];
 
 /** Those in which planted bugs are looked for. */
@@ -114,6 +125,7 @@ export const HUNTS = {
   scenes: sceneWorld,
   replays: { name: "replays", run: runReplayScenes },
   fences: fenceWorld,
+  lean: leanWorld,
   damagedRocksdb: damaged(rocksdbWorld),
   rocksdbScenes: { ...sceneWorld, run: (seed: number) => runCluster(seed, null, true, false, "rocksdb") },
 };

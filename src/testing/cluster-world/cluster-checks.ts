@@ -18,7 +18,7 @@ export class ClusterChecks {
   private readonly witnesses = new WitnessPromises();
   private readonly checkedAt = new Map<number, number>();
 
-  constructor(private readonly world: ClusterWorld) {}
+  constructor(private readonly world: Pick<ClusterWorld, "sim" | "nodes" | "node">) {}
 
   /** After each event: what every node says about itself. */
   nodes(): void {

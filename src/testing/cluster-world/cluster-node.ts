@@ -60,6 +60,8 @@ export interface ClusterParts {
    * first meeting; where no disk is ever exchanged it would find nothing.
    */
   readonly remembersDisks?: boolean;
+  /** A response to a heartbeat shares the fate of its request's direction; see `SimPeerNetwork`. */
+  readonly cutsOneConnection?: boolean;
   readonly companions?: Companions;
   /** Null or absent: the cluster has no fence. */
   readonly fences?: Pick<Fences, "comparesStalls" | "fence" | "mountOf" | "takenOver" | "watch"> | null;
@@ -371,9 +373,10 @@ export class ClusterNode {
           if (coordinator === null || server === null) return;
           server.bind(() => {
             const response = coordinator.heartbeat(request);
+            const [from, to] = parts.cutsOneConnection ? [id, target.id] : [target.id, id];
             parts.network.send(
-              target.id,
-              id,
+              from,
+              to,
               process.bind(() => listener(name, response)),
             );
           })();

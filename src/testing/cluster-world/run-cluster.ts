@@ -1,6 +1,6 @@
 import type { StoreKind } from "../../storage/index.js";
 import type { RunFailure, RunReport } from "../run-report.js";
-import { Violation } from "../sim/simulation.js";
+import { type Simulation, Violation } from "../sim/simulation.js";
 import { ClusterWorld } from "./cluster-world.js";
 
 /**
@@ -21,14 +21,7 @@ export async function runCluster(
   try {
     await world.run();
   } catch (error) {
-    const thrown = error instanceof Error ? error : new Error(String(error));
-    failure = {
-      checker: thrown instanceof Violation ? thrown.checker : thrown.name,
-      message: thrown.message,
-      stack: thrown.stack ?? "",
-      atUs: world.sim.nowUs,
-      settings: JSON.stringify(world.settings),
-    };
+    failure = failureOf(error, world);
   } finally {
     world.population.end();
   }
@@ -44,5 +37,17 @@ export async function runCluster(
     linearizable: world.population.linearizable,
     gaveUp: world.population.gaveUp,
     failure,
+  };
+}
+
+/** What has ended a run, for its report. */
+export function failureOf(error: unknown, world: { sim: Simulation; settings: object }): RunFailure {
+  const thrown = error instanceof Error ? error : new Error(String(error));
+  return {
+    checker: thrown instanceof Violation ? thrown.checker : thrown.name,
+    message: thrown.message,
+    stack: thrown.stack ?? "",
+    atUs: world.sim.nowUs,
+    settings: JSON.stringify(world.settings),
   };
 }

@@ -11,6 +11,7 @@ export interface Link {
 /** What servers use of a socket, on a simulated connection; the link there takes all at once. */
 export class SimSocket extends EventEmitter {
   readonly remoteAddress = "192.0.2.1";
+  readonly remotePort = 700;
   readonly writableLength = 0;
   readonly writableNeedDrain = false;
   /** The server takes nothing for now. */
@@ -21,8 +22,9 @@ export class SimSocket extends EventEmitter {
     super();
   }
 
-  write(bytes: Uint8Array): boolean {
+  write(bytes: Uint8Array, written?: () => void): boolean {
     this.client.send(Buffer.from(bytes));
+    if (written) queueMicrotask(written);
     return true;
   }
 
@@ -38,6 +40,10 @@ export class SimSocket extends EventEmitter {
     this.emit("close");
   }
 
+  resetAndDestroy(): void {
+    this.destroy();
+  }
+
   cork(): void {}
   uncork(): void {}
   pause(): void {
@@ -50,20 +56,33 @@ export class SimSocket extends EventEmitter {
   setKeepAlive(): void {}
 }
 
+const refuse = (socket: Socket): void => void socket.destroy();
+
 /** Where a server takes the clients of simulated connections. */
 export class SimListener implements Listener {
-  private onConnection: (socket: Socket) => void = () => undefined;
+  private onConnection: (socket: Socket) => void = refuse;
 
   async listen(onConnection: (socket: Socket) => void): Promise<void> {
     this.onConnection = onConnection;
   }
 
-  close(): void {}
+  close(): void {
+    this.onConnection = refuse;
+  }
 
   /** A client comes. What it sends are `data` events of its socket, as for the server. */
   enter(client: Link): SimSocket {
     const socket = new SimSocket(client);
     this.onConnection(socket as unknown as Socket);
     return socket;
+  }
+
+  /** The same for a client that has only bytes to send. */
+  link(client: Link): Link {
+    const socket = this.enter(client);
+    return {
+      send: (bytes) => void (socket.destroyed || socket.emit("data", bytes)),
+      close: () => void socket.emit("close"),
+    };
   }
 }

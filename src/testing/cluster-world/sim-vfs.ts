@@ -11,7 +11,7 @@ export interface ShareTimes {
   meanUs: number;
   /** A hung share: what is asked before then waits. */
   hungUntilUs: number;
-  /** What each call waits for after that: the mount of its host. */
+  /** What each call waits for after that: the mount of its host, which may fail it. */
   readonly mount?: () => Promise<void>;
 }
 
@@ -54,11 +54,14 @@ export function processVfs(
     return times.mount === undefined ? paused : paused.then(times.mount);
   };
   const inner = new MemoryVfs(share, node);
-  const through = <T>(act: () => Promise<T>, notBeforeUs = 0): Promise<T> =>
+  const through = <T>(act: () => Promise<T>, notBeforeUs = 0, refused = () => {}): Promise<T> =>
     new Promise((resolve, reject) => {
       if (!process.alive) return;
       pause(notBeforeUs)
-        .then(act)
+        .then(act, (error: unknown) => {
+          refused();
+          throw error;
+        })
         .then(process.bind(resolve), process.bind(reject))
         .catch(() => undefined);
     });
@@ -79,7 +82,7 @@ export function processVfs(
     changing(operation, path);
     inKernel.changes++;
     const counted = () => act().finally(() => inKernel.changes--);
-    return through(counted, operation === "write" ? heldUntil(path) : 0);
+    return through(counted, operation === "write" ? heldUntil(path) : 0, () => void inKernel.changes--);
   };
   const file = (path: string, open: VfsFile): VfsFile => ({
     read: (offset, length) => through(() => open.read(offset, length)),

@@ -32,9 +32,8 @@ import type { Link } from "./sim-socket.js";
 
 const DIAL_MS = 400;
 const RESPONSE_TIMEOUT_US = 2_500_000;
-const GIVE_UP_US = 8_000_000;
-const PAUSE_US = 20_000;
-const KEPT_MS = 10_000;
+/** When a call is given up, the pause between its attempts, and the handle's timeout. */
+const TIMES = { giveUpUs: 8_000_000, pauseUs: 20_000, keptMs: 10_000 };
 /** Clocks of nodes may run faster than the world's by less than this share: timeouts are counted by theirs. */
 const CLOCK_SLACK = 0.03;
 
@@ -70,12 +69,13 @@ export class SmbFile implements LockedFile, WayIn {
   private heardUs = 0;
 
   constructor(
-    private readonly world: ClusterWorld,
+    private readonly world: Pick<ClusterWorld, "sim" | "pause" | "streams" | "addresses">,
     private readonly process: SimProcess,
     private readonly place: number,
     private readonly prng: Prng,
     private readonly share: string,
     private readonly name: string,
+    private readonly times = TIMES,
   ) {
     this.guid = Buffer.from(prng.bytes(16));
   }
@@ -157,7 +157,8 @@ export class SmbFile implements LockedFile, WayIn {
 
   private async withRetries<T>(attempt: () => Promise<T | null>): Promise<T> {
     const { sim } = this.world;
-    for (const untilUs = sim.nowUs + GIVE_UP_US; sim.nowUs < untilUs; await this.world.pause(PAUSE_US)) {
+    const { giveUpUs, pauseUs } = this.times;
+    for (const untilUs = sim.nowUs + giveUpUs; sim.nowUs < untilUs; await this.world.pause(pauseUs)) {
       const done = await attempt();
       if (done !== null) return done;
     }
@@ -208,7 +209,7 @@ export class SmbFile implements LockedFile, WayIn {
 
   private rejected(status: number): void {
     const { sim } = this.world;
-    const keptUs = KEPT_MS * 1_000 * (1 - CLOCK_SLACK);
+    const keptUs = this.times.keptMs * 1_000 * (1 - CLOCK_SLACK);
     const isGone = status === STATUS_OBJECT_NAME_NOT_FOUND && this.file !== null;
     if (!isGone) return check(status);
     if (!this.closing && sim.nowUs - this.heardUs < keptUs)
@@ -221,7 +222,7 @@ export class SmbFile implements LockedFile, WayIn {
 
   private durableRequest() {
     const durableRequest = Buffer.alloc(32);
-    durableRequest.writeUInt32LE(KEPT_MS);
+    durableRequest.writeUInt32LE(this.times.keptMs);
     durableRequest.writeUInt32LE(PERSISTENT, 4);
     this.key.copy(durableRequest, 16);
     return ["DH2Q", durableRequest] as const;

@@ -14,6 +14,11 @@ const ANNA: User = {
   tokens: [],
 };
 
+/** One user, and no encryption. */
+export function smbSettings(runtime: SmbServer["runtime"]) {
+  return { users: { find: () => ANNA }, guard: new GuessGuard(runtime), encrypt: false };
+}
+
 /** Serves SMB for a node, from its first client on. */
 export function smbListener(
   parts: Pick<SmbServer, "name" | "runtime" | "node" | "shares">,
@@ -22,11 +27,8 @@ export function smbListener(
   return (client) => {
     if (listener === null) {
       listener = new SimListener();
-      const users = { find: () => ANNA };
-      const guard = new GuessGuard(parts.runtime);
-      void smbProtocol({ ...parts, users, guard, encrypt: false }, listener).start();
+      void smbProtocol({ ...parts, ...smbSettings(parts.runtime) }, listener).start();
     }
-    const socket = listener.enter(client);
-    return { send: (bytes) => void socket.emit("data", bytes), close: () => void socket.emit("close") };
+    return listener.link(client);
   };
 }

@@ -19,6 +19,7 @@ export interface Listener {
   readonly witness: Witness;
   /** Takes a client of SMB; answers what takes its bytes. */
   readonly smb: (client: Link) => Link;
+  readonly nfs?: (client: Link) => Link;
 }
 
 /** Watches what nodes let through. */
@@ -158,22 +159,32 @@ export class SimStreams {
     return this.network.isBlocked(a, b) || this.network.isBlocked(b, a);
   }
 
-  /** A connection for SMB. */
+  /** A connection for SMB or NFS. */
   openSocket(
     place: number,
     process: SimProcess,
     address: string,
     timeoutMs: number,
     client: Link,
+    protocol: "smb" | "nfs" = "smb",
   ): Promise<Link> {
     const from = { place, process, principal: "" };
-    return this.dial(from, address, timeoutMs, (listener) => this.connectSocket(from, listener, client));
+    return this.dial(from, address, timeoutMs, (listener) =>
+      this.connectSocket(from, listener, client, protocol),
+    );
   }
 
-  private connectSocket({ place, process }: Caller, listener: Listener, { send, close }: Link): Link {
+  private connectSocket(
+    { place, process }: Caller,
+    listener: Listener,
+    { send, close }: Link,
+    protocol: "smb" | "nfs",
+  ): Link {
+    const accept = listener[protocol];
+    if (accept === undefined) throw unserved();
     const ends = { lastArrivalUs: 0, closed: false };
     const client: Side<Buffer> = { process, onMessage: send, onClosed: close, ...ends };
-    const taken = listener.smb({
+    const taken = accept({
       send: (bytes) => this.carry(listener.place, place, listener.process, client, () => bytes),
       close: () => this.close(client as Side<never>, "closed by the server", this.delay()),
     });

@@ -18,7 +18,7 @@ export class Companions {
   private readonly former = new Map<string, Uint8Array>();
 
   constructor(
-    private readonly world: ClusterWorld,
+    private readonly world: Pick<ClusterWorld, "sim" | "nodes" | "network">,
     private readonly prng: Prng,
   ) {
     this.on = prng.chance(0.5);

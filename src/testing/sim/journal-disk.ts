@@ -22,6 +22,15 @@ export class JournalDisk extends SimDisk {
   private readonly keys = new Set<string>();
   /** The keys of writes that no acknowledged sync has covered, with the process that wrote them last. */
   private readonly doubtful = new Map<string, number>();
+  /** The steps that wait for the disk while it hangs. */
+  private held: (() => void)[] | null = null;
+
+  /** A hang whose end is not known in advance. It outlasts the process. */
+  hang(isHung: boolean): void {
+    const held = this.held ?? [];
+    this.held = isHung ? held : null;
+    if (!isHung) for (const step of held) this.sim.after(0, step);
+  }
 
   override store(opener: Partial<SimOpener> = {}): KvStore {
     const { makeRoom, scheduler = this.scheduler() } = opener;
@@ -35,7 +44,10 @@ export class JournalDisk extends SimDisk {
     return {
       prng: this.prng,
       space: this.space,
-      later: (sync, run) => void this.sim.after(this.delayUs(sync), () => life === this.life && bind(run)()),
+      later: (sync, run) => {
+        const step = () => life === this.life && bind(run)();
+        this.sim.after(this.delayUs(sync), () => (this.held ? this.held.push(step) : step()));
+      },
       syncFails: () => {
         const fails = this.failsNow(true);
         this.syncFailed ||= fails;

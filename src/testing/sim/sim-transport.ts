@@ -50,6 +50,8 @@ export class SimPeerNetwork {
   constructor(
     private readonly sim: Simulation,
     private readonly network: SimNetwork<() => void>,
+    /** True: a blocked direction breaks only the connection that is dialled in that direction. */
+    private readonly cutsOneConnection = false,
   ) {
     this.checkLinks();
   }
@@ -139,7 +141,8 @@ export class SimPeerNetwork {
   private reachable(from: Endpoint, to: number): boolean {
     const target = this.endpoints.get(to);
     if (target === undefined || !target.process.alive) return false;
-    return !this.network.isBlocked(from.id, to) && !this.network.isBlocked(to, from.id);
+    if (this.network.isBlocked(from.id, to)) return false;
+    return this.cutsOneConnection || !this.network.isBlocked(to, from.id);
   }
 
   private responses(from: Endpoint, to: number): boolean {

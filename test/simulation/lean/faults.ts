@@ -1,0 +1,56 @@
+import type { Prng } from "../../../src/testing/sim/prng.js";
+import { SOUND_KV } from "../../../src/testing/sim/sim-disk.js";
+import type { LeanNode } from "./node.js";
+import type { LeanWorld } from "./world.js";
+
+/** Harms `node` for `forUs`. */
+export type Fault = (world: LeanWorld, node: LeanNode, forUs: number, prng: Prng) => void;
+
+function cut({ network, outages }: LeanWorld, from: LeanNode, to: LeanNode, forUs: number): void {
+  if (network.isBlocked(from.id, to.id)) return;
+  network.block(from.id, to.id, true);
+  outages.begin("link broken", [from, to], forUs, () => network.block(from.id, to.id, false));
+}
+
+function peerOf({ nodes }: LeanWorld, node: LeanNode, prng: Prng): LeanNode {
+  return prng.pick(nodes.filter((other) => other !== node));
+}
+
+export const FAULTS = {
+  oneDirection(world, node, forUs, prng) {
+    const peer = peerOf(world, node, prng);
+    if (prng.chance(0.5)) cut(world, node, peer, forUs);
+    else cut(world, peer, node, forUs);
+  },
+  bothDirections(world, node, forUs, prng) {
+    const peer = peerOf(world, node, prng);
+    cut(world, node, peer, forUs);
+    cut(world, peer, node, forUs);
+  },
+  slowDisk({ outages }, node, forUs, prng) {
+    node.disk.faults = { ...SOUND_KV, syncMeanUs: prng.pick([50_000, 400_000]) };
+    outages.begin("log disk slow", [node], forUs, () => (node.disk.faults = SOUND_KV));
+  },
+  hungDisk({ outages }, node, forUs) {
+    node.disk.hang(true);
+    outages.begin("log disk hung", [node], forUs, () => node.disk.hang(false));
+  },
+  slowMount({ outages, fences }, node, forUs) {
+    fences.delayUs.set(node, 40_000);
+    outages.begin("mount slow", [node], forUs, () => fences.delayUs.delete(node));
+  },
+  pause({ outages }, node, forUs) {
+    node.pause(true);
+    outages.begin("process paused", [node], forUs, () => node.pause(false));
+  },
+  kill({ outages }, node, forUs, prng) {
+    const isPowerLost = prng.chance(0.3);
+    node.crash(isPowerLost);
+    outages.begin(isPowerLost ? "power lost" : "process killed", [node], forUs, () => node.start());
+  },
+  restart(world, node, forUs) {
+    const stopped = node.stop();
+    world.follow(stopped);
+    world.outages.begin("graceful stop", [node], forUs, () => world.follow(stopped.then(() => node.start())));
+  },
+} satisfies Record<string, Fault>;

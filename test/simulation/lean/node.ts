@@ -1,0 +1,105 @@
+import { exposuresOf } from "../../../src/access/exposure.js";
+import type { FileNodeImpl } from "../../../src/filenode/file-node.js";
+import type { LeaseKeeper } from "../../../src/filenode/lease/lease-keeper.js";
+import { optionsSchema } from "../../../src/node/options.js";
+import {
+  type CoordinatorRole,
+  coordinatorTimes,
+  handOver,
+  nfsWiring,
+  smbWiring,
+} from "../../../src/node/wiring.js";
+import { nfsProtocol } from "../../../src/protocols/nfs/server.js";
+import { smbProtocol } from "../../../src/protocols/smb/server.js";
+import type { Log } from "../../../src/runtime/api.js";
+import { addressOf, ClusterNode } from "../../../src/testing/cluster-world/cluster-node.js";
+import { SimListener } from "../../../src/testing/cluster-world/sim-socket.js";
+import { smbSettings } from "../../../src/testing/cluster-world/smb-listener.js";
+import type { SimProcess, Simulation } from "../../../src/testing/sim/index.js";
+import type { JournalDisk } from "../../../src/testing/sim/journal-disk.js";
+
+const OPTIONS = optionsSchema.parse({});
+const EXPOSURES = exposuresOf([{ name: "demo", nfs: [{ from: "192.0.2.0/24", as: "user:anna" }] }]);
+
+/** Adds a line to the text of the trace, if somebody reads it. */
+export function note(sim: Simulation, text: string): void {
+  sim.trace.sink?.(`${(sim.nowUs / 1000).toFixed(3)} ${text}`);
+}
+
+function traceLog(sim: Simulation, node: string): Log {
+  const write = (fields: object, message: string) => {
+    if (sim.trace.sink) note(sim, `${node}: ${message} ${JSON.stringify(fields)}`);
+  };
+  const log: Log = { debug: write, info: write, warn: write, error: write, child: () => log };
+  return log;
+}
+
+/** A node with the default options, the SMB and NFS servers, and a graceful stop. */
+export class LeanNode extends ClusterNode {
+  declare disk: JournalDisk;
+  protected override readonly coordinatorConfig = coordinatorTimes(OPTIONS, true);
+  protected override readonly fileNodeOptions = { exposures: EXPOSURES };
+  protected override readonly log = traceLog(this.parts.sim, this.name);
+  /** Null while the process starts or stops. */
+  private shutDown: (() => Promise<void>) | null = null;
+
+  get serves(): boolean {
+    return this.shutDown !== null && (this.lease?.leftMs() ?? 0) > 0;
+  }
+
+  protected override async serve(
+    process: SimProcess,
+    role: CoordinatorRole,
+    lease: LeaseKeeper,
+    fileNode: FileNodeImpl,
+  ): Promise<void> {
+    const [smb, nfs] = [new SimListener(), new SimListener()];
+    const protocols = [
+      smbProtocol({ ...smbWiring(role, fileNode), ...smbSettings(role.runtime) }, smb),
+      nfsProtocol({ ...nfsWiring(role, fileNode), shares: () => ["demo"], stateMs: OPTIONS.nfsStateMs }, nfs),
+    ];
+    lease.onLost(() => protocols.forEach((protocol) => protocol.abandon?.()));
+    this.parts.streams.listen(addressOf(this.id), {
+      node: this.name,
+      place: this.id,
+      process,
+      fileNode,
+      witness: role.witness,
+      smb: (client) => smb.link(client),
+      nfs: (client) => nfs.link(client),
+    });
+    await lease.start();
+    for (const protocol of protocols) await protocol.start();
+    this.shutDown = async () => {
+      const given = await handOver(role, { lease, fileNode, protocols });
+      if (given?.length) this.parts.sim.tally.situation("sessions handed over at a graceful stop");
+      fileNode.close();
+      for (const protocol of protocols) protocol.close();
+      role.transfers.stop();
+      role.coordinator.stop();
+      await role.replica.stop();
+    };
+  }
+
+  /** SIGTERM. Resolves when the process has ended. */
+  async stop(): Promise<void> {
+    const { shutDown, process } = this;
+    this.shutDown = null;
+    await new Promise<void>((resolve, reject) => {
+      if (shutDown === null || process === null) return resolve();
+      this.parts.sim.after(OPTIONS.stopTimeoutMs * 1000, resolve);
+      process.bind(() => void shutDown().then(resolve, reject))();
+    });
+    if (this.process === process) this.crash(false);
+  }
+
+  override crash(powerLost: boolean): void {
+    this.shutDown = null;
+    super.crash(powerLost);
+  }
+
+  /** A stopped incarnation does nothing with what is left of its lease. */
+  mayActAs(incarnation: number): boolean {
+    return this.serves && this.lease?.incarnation === incarnation;
+  }
+}

@@ -1,0 +1,71 @@
+import { changeMembers } from "../../../src/admin-server/members.js";
+import type { Prng } from "../../../src/testing/sim/prng.js";
+import { HoldfastError } from "../../../src/wire/errors.js";
+import type { v1 } from "../../../src/wire/index.js";
+import { type LeanNode, note } from "./node.js";
+import { SECOND_US } from "./outages.js";
+import { type LeanWorld, memberOf } from "./world.js";
+
+function rejectionOnly(error: unknown): void {
+  if (!(error instanceof HoldfastError)) throw error;
+}
+
+/** Asks the leader until its state shows that the request is done. A leader that dies meanwhile never responds. */
+async function askUntil(
+  world: LeanWorld,
+  isDone: (leader: Leader) => boolean,
+  ask: (leader: Leader) => Promise<unknown>,
+): Promise<void> {
+  for (; ; await world.pause(SECOND_US / 5)) {
+    const leader = world.leader();
+    if (leader === undefined) continue;
+    if (isDone(leader)) return;
+    await Promise.race([ask(leader).catch(rejectionOnly), world.pause(2 * SECOND_US)]);
+  }
+}
+
+type Leader = NonNullable<LeanNode["replica"]>;
+
+/** Adds a voter and removes another, whose process runs on. */
+export async function replaceMember(world: LeanWorld, prng: Prng): Promise<void> {
+  const change = async (action: string, { id }: LeanNode, isDone: (member?: v1.IMemberRecord) => boolean) => {
+    await askUntil(
+      world,
+      ({ state, raft }) =>
+        raft.status().config.votersOutgoing.length === 0 &&
+        isDone([...state.members()].find(({ raftId }) => raftId === id)),
+      (leader) => changeMembers(leader, { action, member: memberOf(id) }),
+    );
+    note(world.sim, `operator: ${action} n${id} is done`);
+  };
+  const old = prng.pick(world.nodes);
+  const fresh = world.addNode(true);
+  await change("add-learner", fresh, (member) => member !== undefined);
+  fresh.start();
+  await world.pause(prng.below(3 * SECOND_US));
+  await change("promote", fresh, (member) => member !== undefined && !member.learner);
+  await change("remove", old, (member) => member === undefined);
+  old.retired = true;
+  world.sim.tally.situation("member replaced");
+}
+
+/** Moves one session away from a node by force, if it has any. Resolves when the session has left. */
+export async function forceTransfer(world: LeanWorld, from: LeanNode): Promise<void> {
+  const [session] = world.leader()?.state.sessionsOf(from.name) ?? [];
+  if (session === undefined) return;
+  const { id, epoch } = session;
+  const request = {
+    operationId: "forced",
+    sessionId: id,
+    force: true,
+    reason: "ill",
+    requestedBy: "operator",
+  };
+  note(world.sim, `operator: forces session ${id} away from ${from.name}`);
+  await askUntil(
+    world,
+    ({ state }) => state.session(id)?.epoch !== epoch,
+    async (leader) => world.nodes.find(({ replica }) => replica === leader)?.transfers?.begin(request),
+  );
+  world.sim.tally.situation("session left an ill node after a forced transfer");
+}

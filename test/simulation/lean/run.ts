@@ -1,0 +1,165 @@
+import type { RunReport } from "../../../src/testing/run-report.js";
+import { Simulation, Violation } from "../../../src/testing/sim/index.js";
+import type { Prng } from "../../../src/testing/sim/prng.js";
+import { failureOf } from "../../../src/testing/cluster-world/run-cluster.js";
+import { Clients } from "./clients.js";
+import { type Fault, FAULTS } from "./faults.js";
+import { type LeanNode, note } from "./node.js";
+import { forceTransfer, replaceMember } from "./operator.js";
+import { SECOND_US } from "./outages.js";
+import { LeanWorld } from "./world.js";
+
+const BURSTS = 14;
+/** The 10 s that clients may wait for one fault, after the 10 s for which a call or a coordinator may still wait for earlier ones. */
+const BOUND_US = 20 * SECOND_US;
+/** For so long all is well before the faults must have left no trace. */
+const CALM_US = 3 * SECOND_US;
+
+export const LEAN_SITUATIONS = [
+  "NFS client reconnected",
+  "SMB client has its handle back",
+  "append or write met a lock",
+  "cache dropped",
+  "member replaced",
+  "mount of a running node evicted",
+  "read from a cache",
+  "session left an ill node after a forced transfer",
+  "sessions handed over at a graceful stop",
+];
+
+/** The course of one seed: faults that come and go, faults that last, and a cluster that has to be as good as new. */
+class LeanRun {
+  constructor(
+    private readonly world: LeanWorld,
+    private readonly clients: Clients,
+    private readonly prng: Prng,
+  ) {}
+
+  private get members(): LeanNode[] {
+    return this.world.nodes.filter((node) => !node.retired);
+  }
+
+  async play(): Promise<void> {
+    const { world, clients, prng } = this;
+    for (const node of world.nodes) node.start();
+    await world.within(BOUND_US, "start", () => this.unwell());
+    await this.finish("start", "clients still connect", clients.connect());
+    const replaced = prng.chance(0.2) ? replaceMember(world, prng) : Promise.resolve();
+    world.follow(replaced);
+    await this.passingFaults();
+    await this.finish("liveness", "a member is still being replaced", replaced);
+    await this.lastingFaults();
+    world.outages.endAll();
+    await this.calm();
+    await this.stopOne();
+    for (const file of clients.files) file.check();
+  }
+
+  /** Each seed has only some kinds of fault and favours some files. Faults strike while calls are in flight. */
+  private async passingFaults(): Promise<void> {
+    const { world, clients, prng } = this;
+    const faults = prng.shuffle<Fault>(Object.values(FAULTS)).slice(0, prng.between(1, 5));
+    const files = [prng.pick(clients.files), prng.pick(clients.files)];
+    const faultsAtOnceMax = prng.pick([1, 2, 4]);
+    for (let i = 0; i < BURSTS; i++) {
+      const spreadUs = world.settings.shareMeanUs * prng.pick([1, 4]) + 2_000;
+      clients.burst(prng.pick(files).name, spreadUs);
+      await world.pause(prng.exponential(2 * spreadUs));
+      if (world.outages.count < faultsAtOnceMax) {
+        const forUs = prng.below(prng.pick([1, 2, 4]) * SECOND_US);
+        const owner = prng.chance(0.4) ? clients.pauseOne(forUs + prng.below(3 * SECOND_US)) : undefined;
+        prng.pick(faults)(world, owner ?? prng.pick(world.nodes), forUs, prng);
+      }
+      await world.pause(prng.exponential(0.6 * SECOND_US));
+    }
+  }
+
+  /** Liveness mode: a majority, the core, is made well. All other faults last, and the clients have to go on all the same. */
+  private async lastingFaults(): Promise<void> {
+    const { world, clients, prng } = this;
+    const others = prng.shuffle(this.members);
+    const core = others.splice(0, Math.floor(others.length / 2) + 1);
+    note(world.sim, `the core is ${core.map(({ name }) => name).join(", ")}`);
+    world.outages.keepOutside(core);
+    for (const node of others) prng.pick<Fault>(Object.values(FAULTS))(world, node, 0, prng);
+    if (prng.chance(0.3))
+      await this.finish(
+        "forced transfer",
+        "the session has not moved",
+        forceTransfer(world, prng.pick(others)),
+      );
+    const stepsEnd = () => world.within(BOUND_US, "progress under faults", () => clients.unfinished());
+    await stepsEnd();
+    for (const { name } of prng.shuffle(clients.files)) {
+      await world.pause(prng.below(SECOND_US));
+      clients.burst(name, 5_000);
+      await stepsEnd();
+    }
+  }
+
+  /** Waits until every member has served without a break for a while. */
+  private async calm(): Promise<void> {
+    const { world } = this;
+    let latest = { problems: ["the faults have just ended"], atUs: world.sim.nowUs };
+    await world.within(BOUND_US + CALM_US, "recovery", () => {
+      const problems = this.unwell();
+      if (problems.length > 0) latest = { problems, atUs: world.sim.nowUs };
+      return world.sim.nowUs - latest.atUs < CALM_US ? latest.problems : [];
+    });
+  }
+
+  /** A revocation that outlived its fault shows only when another coordinator is missing. */
+  private async stopOne(): Promise<void> {
+    const { world } = this;
+    const [node, ...others] = this.prng.shuffle(this.members) as [LeanNode, ...LeanNode[]];
+    const incarnations = others.map(({ lease }) => lease?.incarnation ?? 0);
+    note(world.sim, `${node.name} stops`);
+    await node.stop();
+    await world.pause(1.5 * SECOND_US);
+    const harmed = others.find((other, i) => !other.mayActAs(incarnations[i] ?? 0));
+    if (harmed)
+      throw new Violation(
+        "faults leave no trace",
+        `${harmed.name} lost its lease when ${node.name} stopped gracefully`,
+      );
+  }
+
+  private unwell(): string[] {
+    const idle = this.members.filter((node) => !node.serves).map(({ name }) => `${name} does not serve`);
+    return this.world.outages.count > 0 ? [...idle, "a fault is in effect"] : idle;
+  }
+
+  private finish(checker: string, otherwise: string, task: Promise<void>): Promise<void> {
+    let missing = [otherwise];
+    this.world.follow(task.then(() => (missing = [])));
+    return this.world.within(BOUND_US, checker, () => missing);
+  }
+}
+
+/** Runs one seed of the lean world. Never rejects. */
+export async function runLean(
+  seed: number,
+  sink: ((line: string) => void) | null = null,
+): Promise<RunReport> {
+  const sim = new Simulation(seed);
+  sim.trace.sink = sink;
+  const world = new LeanWorld(sim);
+  const clients = new Clients(world, sim.seeds.stream("clients"));
+  const failure = await world.run(new LeanRun(world, clients, sim.seeds.stream("faults")).play()).then(
+    () => null,
+    (error: unknown) => failureOf(error, world),
+  );
+  return {
+    world: "lean",
+    seed,
+    virtualUs: sim.nowUs,
+    events: sim.events,
+    tally: sim.tally,
+    traceHash: sim.trace.value(),
+    acknowledgedWrites: clients.files.reduce((sum, { writes }) => sum + writes, 0),
+    answeredReads: clients.files.reduce((sum, { reads }) => sum + reads, 0),
+    linearizable: 0,
+    gaveUp: 0,
+    failure,
+  };
+}
