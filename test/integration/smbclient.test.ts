@@ -13,22 +13,11 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
-import { isFree } from "../../src/cli/free-port.js";
 import { sambaConfig } from "../protocols/smb/samba.js";
-import { bin, ended, freePorts, run, until } from "./cluster.js";
+import { ended, run, until } from "./cluster.js";
+import { NODES, Offset, startUp } from "./up.js";
 
-/** Above the base port, as the manual tells them. */
-const Offset = { GRPC: 0, HTTP: 100, SMB: 200, WEBDAV: 300, CONSOLE: 400 } as const;
-const NODES = [0, 1, 2];
 const TRIES_MAX = 3;
-
-async function freeBase(): Promise<number> {
-  for (;;) {
-    const [base = 0] = await freePorts(1);
-    const ports = Object.values(Offset).flatMap((offset) => NODES.map((node) => base + offset + node));
-    if ((await Promise.all(ports.map((port) => isFree(port)))).every(Boolean)) return base;
-  }
-}
 
 describe("holdfast up, for the user demo", function () {
   this.timeout(180_000);
@@ -40,17 +29,7 @@ describe("holdfast up, for the user demo", function () {
 
   before(async () => {
     directory = mkdtempSync(join(tmpdir(), "holdfast-it-"));
-    base = await freeBase();
-    const up = spawn(process.execPath, [bin, "up", "--base-port", String(base)], { cwd: directory });
-    const end = ended(up);
-    stop = () => {
-      up.kill("SIGTERM");
-      return end;
-    };
-    up.stdout.on("data", (text: string) => (said += text));
-    await until("up says what to try", 120_000, () => said.includes("Ctrl-C") || up.exitCode !== null);
-    if (up.exitCode !== null) assert.fail((await end).stderr);
-    password = readFileSync(join(directory, "data/demo-password"), "utf8").trim();
+    ({ base, password, said, stop } = await startUp(directory));
   });
   after(async () => {
     await stop?.();

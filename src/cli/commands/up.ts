@@ -138,13 +138,14 @@ function smbLine({ smb = "" }: LocalNode): string {
   return `  smbclient -p ${port} -U ${DEMO_USER} //${host}/demo`;
 }
 
-function demoTour(first: LocalNode): string[] {
+/** The commands work in this order: those after the kill connect to another node. */
+function demoTour(first: LocalNode, second: LocalNode): string[] {
   return [
     `  ${COMMAND} files put README.md demo:/README.md`,
     `  ${COMMAND} status -o wide`,
     `  kill -9 $(cat ${quoted(`${shown(first.data)}/pid`)}); ${COMMAND} files cat demo:/README.md`,
-    smbLine(first),
-    `  curl -u ${DEMO_USER} http://${first.dav}/demo/README.md`,
+    smbLine(second),
+    `  curl -u ${DEMO_USER} http://${second.dav}/demo/README.md`,
   ];
 }
 
@@ -173,7 +174,8 @@ async function welcome(
   user: string,
 ): Promise<void> {
   await status(context);
-  const [first] = nodes;
+  const [first, second] = nodes;
+  if (first === undefined || second === undefined) return;
   const elsewhere =
     nodes.map((node) => node.grpc).join(",") === DEFAULT_ENDPOINTS &&
     findContextFile(process.env) === undefined
@@ -184,12 +186,12 @@ async function welcome(
       "",
       "Try, in another terminal:",
       ...elsewhere,
-      ...(first === undefined ? [] : shares.length === 0 ? demoTour(first) : sharesTour(first, shares)),
-      ...(first === undefined ? [] : nfsTour(first, shares)),
+      ...(shares.length === 0 ? demoTour(first, second) : sharesTour(first, shares)),
+      ...nfsTour(first, shares),
       "",
       user,
-      `Console for the browser, for this user: http://${first?.console}/, and at the other nodes.`,
-      `Metrics and health: http://${first?.http}/metrics, /livez, /readyz. Ctrl-C stops the cluster.`,
+      `Console for the browser, for this user: http://${first.console}/, and at the other nodes.`,
+      `Metrics and health: http://${first.http}/metrics, /livez, /readyz. Ctrl-C stops the cluster.`,
     ].join("\n"),
   );
 }

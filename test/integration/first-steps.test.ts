@@ -1,0 +1,89 @@
+import assert from "node:assert/strict";
+import { spawn, spawnSync } from "node:child_process";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { EXIT } from "../../src/cli/exit-codes.js";
+import { quoted } from "../../src/wire/shell.js";
+import { sambaConfig } from "../protocols/smb/samba.js";
+import { bin, ended, until } from "./cluster.js";
+import { startUp, type Up } from "./up.js";
+
+const README = readFileSync(new URL("../../../README.md", import.meta.url), "utf8");
+const WITHIN_MS = 60_000;
+
+describe("the first steps after holdfast up", function () {
+  this.timeout(240_000);
+  let directory: string;
+  let up: Up;
+
+  beforeEach(async () => {
+    directory = mkdtempSync(join(tmpdir(), "holdfast-it-"));
+    up = await startUp(directory);
+  });
+  afterEach(async () => {
+    await up?.stop();
+    rmSync(directory, { recursive: true, force: true });
+  });
+
+  function start(line: string) {
+    const endpoints = /export HOLDFAST_ENDPOINTS=\S+/.exec(up.said)?.[0] ?? assert.fail(up.said);
+    const command = line.replace("npx holdfast", `${quoted(process.execPath)} ${quoted(bin)}`);
+    return spawn("sh", ["-ec", `${endpoints}; ${command}`], { cwd: directory });
+  }
+
+  async function must(line: string): Promise<string> {
+    const { code, stdout, stderr } = await ended(start(line));
+    // `status` also tells by its exit code whether a node lags.
+    assert.ok(
+      code === EXIT.ok || (code === EXIT.degraded && line.includes(" status")),
+      `${line}: ${stdout}${stderr}`,
+    );
+    return stdout;
+  }
+
+  it("the commands that it prints work in their order", async function () {
+    if (["smbclient", "curl"].some((program) => spawnSync(program, ["--version"]).status !== 0)) this.skip();
+    writeFileSync(join(directory, "README.md"), README);
+    const lines = /another terminal:\n(.*?)\n\n/s.exec(up.said)?.[1]?.split("\n") ?? [];
+    const outputs: string[] = [];
+    for (const line of lines) {
+      // The flags stand for what a user would type at the prompts.
+      const answered = line
+        .replace("-U demo", `-U demo%${up.password} -s ${sambaConfig(directory)} -c 'get README.md -'`)
+        .replace("-u demo", `-u demo:${up.password} --noproxy '*'`);
+      outputs.push(await must(answered));
+    }
+    assert.deepEqual(
+      outputs.slice(-3).map((text) => text.includes(README)),
+      [true, true, true],
+    );
+  });
+
+  it("the README's lock survives a forced transfer and a kill", async () => {
+    const [lock = "", handles = "", transfer = "", kill = "", handlesAgain = ""] =
+      README.match(/(?<=^\$ ).*/gm) ?? [];
+    const heldBesides = (line: string, former: string) =>
+      until("a node has the lock", WITHIN_MS, async () => {
+        const [, id, owner] = /^(\w+) +(n\d) +open .* 1 +demo:/m.exec(await must(line)) ?? [];
+        return owner === undefined || owner === former ? null : { id, owner };
+      });
+    const holder = start(`exec ${lock.replace(/ &$/, "")}`);
+    const end = ended(holder);
+    try {
+      const first = await heldBesides(handles, "");
+      const [, from = ""] = /(n\d) .* moved /.exec(await must(transfer)) ?? assert.fail("nothing has moved");
+      const second = await heldBesides(handles, from);
+      await must(kill.replace("n3", second.owner));
+      const third = await heldBesides(handlesAgain, second.owner);
+      assert.deepEqual([second.id, third.id, holder.exitCode], [first.id, first.id, null]);
+      assert.match(
+        (await ended(start("npx holdfast lock backup --wait 3s -- true"))).stderr,
+        /held by another client/,
+      );
+    } finally {
+      holder.kill();
+      await end;
+    }
+  });
+});
