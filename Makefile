@@ -47,8 +47,8 @@ test: build ## run the fast tier: lint, in-process tests, one real failover; ONL
 test-slow: build ## run the slow tier: real processes, clients and storage, simulations; ONLY=area,...
 	@ONLY="$(ONLY)" $(NODE) dist/test/runner/main.js slow
 
-test-soak: build ## run the soak tier, which CI does not: repetitions, long runs, new seeds; ONLY=area,...
-	@ONLY="$(ONLY)" $(NODE) dist/test/runner/main.js soak
+test-soak: build ## run the soak tier, which CI does not: repetitions, long runs, new seeds; MINUTES=n for new seeds alone, ONLY=area,...
+	@ONLY="$(ONLY)" MINUTES="$(MINUTES)" $(NODE) dist/test/runner/main.js soak
 
 unit: build ## run the in-process tests in one process, without lint
 	npx mocha

@@ -301,6 +301,26 @@ for (const top of ["src", "test", "bench"].filter((name) => readdirSync(root).in
       }
   }
 
+/** Ways to seed a random test that the soak cannot change, or that no run can repeat. */
+const OWN_SEED =
+  /\bSEED"?\]? (\?\?|\|\|)|\bSEED = \d|\bseed: [\d_]+, numRuns|\blet seed = \d| = (new Prng\(\[|Prng\.fromSeed\()\d|\bMath\.random\(/;
+/** The simulator's tests list seeds that reach rare situations; `make sim` tries new ones. The runner's tests quote this rule. */
+const MAY_SEED = /^test\/(soak\.ts|simulation\/|testing\/|runner\/)/;
+
+for (const path of existsSync(join(root, "test")) ? sources(join(root, "test")) : []) {
+  const file = relative(root, path);
+  if (MAY_SEED.test(file)) continue;
+  const text = readFileSync(path, "utf8");
+  const isSeeded = /\bseeds?Or\(/.test(text);
+  text.split("\n").forEach((line, i, lines) => {
+    const isOwn = OWN_SEED.test(line) || (!isSeeded && /\bfc\.(assert|check|sample)\(/.test(line));
+    if (isOwn && !lines[i - 1]?.includes("The seed is fixed, because"))
+      problems.push(
+        `${file}:${i + 1}: take the seed from seedOr or seedsOr in test/soak.ts, or write above it: // The seed is fixed, because ...`,
+      );
+  });
+}
+
 problems.push(...unwiredExports(root));
 
 if (problems.length > 0) {

@@ -4,7 +4,7 @@ import { relative } from "node:path";
 import mocha from "mocha";
 
 const { Base } = mocha.reporters;
-const SLOW_FILE_MS = 5_000;
+const SLOW_FILE_MS = 2_000;
 const SUMMARY_MAX = 400;
 /** See `itInSoak` in test/soak.ts. */
 const SOAK_ONLY = " (soak only)";

@@ -17,6 +17,7 @@ import { FileRights, formatRights, parseRights } from "../../src/acl/rights.js";
 import { access } from "../../src/wire/access.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 import { WellKnownSid } from "../../src/wire/sid.js";
+import { seedOr } from "../soak.js";
 import { ANNA, anyDescriptor, BEN, STAFF } from "./arbitraries.js";
 
 const allow = (sid: string, flags = 0, mask: number = access.all): Ace => ({ allow: true, flags, mask, sid });
@@ -38,7 +39,7 @@ describe("a security descriptor", () => {
       assert.deepEqual(decodeDescriptor(encodeDescriptor(descriptor)), descriptor);
       assert.deepEqual(decodeNtacl(encodeNtacl(descriptor)), descriptor);
     });
-    fc.assert(roundTrip, { seed: 1, numRuns: 300 });
+    fc.assert(roundTrip, { seed: seedOr(1), numRuns: 300 });
   });
 
   it("that is corrupt is rejected with an error of ours, or read as one that can be written", () => {
@@ -55,7 +56,7 @@ describe("a security descriptor", () => {
       }
       assert.deepEqual(decodeDescriptor(encodeDescriptor(read)), read);
     });
-    fc.assert(fuzz, { seed: 2, numRuns: 3000 });
+    fc.assert(fuzz, { seed: seedOr(2), numRuns: 3000 });
   });
 
   it("has a size limit", () => {

@@ -5,6 +5,7 @@ import fc from "fast-check";
 import { grantedBy } from "../../src/acl/access-check.js";
 import { encodeDescriptor } from "../../src/acl/descriptor.js";
 import { decodeNtacl, encodeNtacl } from "../../src/acl/ntacl.js";
+import { seedOr } from "../soak.js";
 import { anyDescriptor, anyMask, HOLDERS } from "./arbitraries.js";
 
 const PRELUDE = `
@@ -50,7 +51,7 @@ function askSamba<T>(script: string, questions: readonly unknown[][]): T[] {
 describe("Samba", () => {
   it("gives the same verdict on random descriptors", () => {
     const holder = fc.subarray(HOLDERS, { minLength: 1 });
-    const cases = fc.sample(fc.tuple(anyDescriptor, holder, anyMask), { seed: 3, numRuns: 10_000 });
+    const cases = fc.sample(fc.tuple(anyDescriptor, holder, anyMask), { seed: seedOr(3), numRuns: 10_000 });
     const verdicts = askSamba<boolean>(
       CHECK,
       cases.map(([descriptor, sids, mask]) => [encodeDescriptor(descriptor).toString("hex"), sids, mask]),
@@ -63,7 +64,7 @@ describe("Samba", () => {
   });
 
   it("reads our attribute, and we read its versions 1 to 4", () => {
-    const descriptors = fc.sample(anyDescriptor, { seed: 4, numRuns: 100 });
+    const descriptors = fc.sample(anyDescriptor, { seed: seedOr(4), numRuns: 100 });
     const written = askSamba<string[]>(
       REWRITE,
       descriptors.map((each, i) => [encodeNtacl(each).toString("hex"), "posix_acl".slice(0, i % 10)]),

@@ -12,11 +12,12 @@ import { ntHash } from "../../src/auth/users/passwords.js";
 import { respondToChallenge, firstMessage } from "../../src/testing/smb/ntlm-client.js";
 import { encodeSid } from "../../src/wire/sid.js";
 import { TestTime } from "../filenode/world.js";
+import { seedsOr } from "../soak.js";
 import { fieldsOf, init, KRB5, mechTypes, MS_KRB5, NEGOEX, next, oid } from "./spnego-client.js";
 
 /** Seeded variants of an input: truncated, or with a few bytes replaced, often by extreme values. */
 function* mutations(input: Buffer, count = 2_000): Generator<Buffer> {
-  for (let seed = 0; seed < count; seed++) {
+  for (const seed of seedsOr(0, count)) {
     const random = createHash("sha256").update(String(seed)).digest();
     const bytes = Buffer.from(input);
     for (let i = 0; i <= seed % 4; i++)

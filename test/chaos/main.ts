@@ -11,6 +11,7 @@ import { join } from "node:path";
 import { Prng } from "../../src/testing/sim/prng.js";
 import { hasNetem } from "../lab/links.js";
 import { until } from "../until.js";
+import { newSeed, seedOr } from "../soak.js";
 import { checkRun, type Verdict } from "./checks.js";
 import { ChaosCluster, type ChaosNode } from "./cluster.js";
 import { FAULTS, type Fault } from "./faults.js";
@@ -20,7 +21,7 @@ import type { NodeRow, OpRecord, WorkloadLine } from "./records.js";
 import { storesOf } from "./stores.js";
 
 const seconds = Number(process.env["SECONDS_MAX"] || 180);
-const seed = Number(process.env["SEED"] || Math.floor(performance.timeOrigin) % 1_000_000);
+const seed = seedOr(newSeed());
 const wanted = process.env["FAULTS"]?.split(",") ?? FAULTS.map((fault) => fault.name);
 const fence = fenceOf(process.env["FENCE"], seed);
 const stores = storesOf(process.env["STORE"], seed);

@@ -11,6 +11,7 @@ import {
   type RegisterOutput,
 } from "../../src/testing/linearizability/index.js";
 import { Prng, SeedTree } from "../../src/testing/sim/prng.js";
+import { seedOr } from "../soak.js";
 import { draftCalls } from "./drafts.js";
 
 type RegisterOperation = Operation<RegisterInput, RegisterOutput>;
@@ -38,7 +39,7 @@ function goodHistory(prng: Prng, length: number, clients: number, unknownRate: n
   return history;
 }
 
-const seed = Number(process.env.SEED ?? 20261122);
+const seed = seedOr(20261122);
 
 describe(`linearizability checker (seed ${seed})`, () => {
   it("accepts generated histories, with and without unknown outcomes", () => {

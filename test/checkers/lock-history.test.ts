@@ -3,10 +3,11 @@ import { LockHistory } from "../../src/testing/cluster-world/lock-history.js";
 import type { RangeLockInput } from "../../src/testing/linearizability/index.js";
 import { type Prng, SeedTree } from "../../src/testing/sim/prng.js";
 import { Violation } from "../../src/testing/sim/simulation.js";
+import { seedOr } from "../soak.js";
 
 const BUDGET = 300_000;
 const BYTES = 10;
-const seed = Number(process.env.SEED ?? 20261122);
+const seed = seedOr(20261122);
 
 const lock = (holder: string, start: number, end: number, exclusive = true): RangeLockInput => ({
   lock: { start, end },

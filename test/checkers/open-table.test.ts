@@ -7,6 +7,7 @@ import {
   openTableModel,
 } from "../../src/testing/linearizability/index.js";
 import { Prng, SeedTree } from "../../src/testing/sim/prng.js";
+import { seedOr } from "../soak.js";
 import { draftCalls } from "./drafts.js";
 
 const BUDGET = 300_000;
@@ -17,7 +18,7 @@ const STRICT_READER: OpenMode = { access: 1, share: 1 };
 const REMOVER: OpenMode = { access: 4, share: 7 };
 const MODES = [ALONE, WRITER, READER, STRICT_READER, REMOVER];
 
-const seed = Number(process.env.SEED ?? 20261122);
+const seed = seedOr(20261122);
 
 /** Linearizable by construction: each call takes effect at a point of its interval, in a table that is kept here. */
 function goodHistory(prng: Prng, length: number, clients: number, unknownRate: number): OpenOperation[] {

@@ -11,6 +11,7 @@ import { translateExports } from "../../src/cli/import/nfs/shares.js";
 import { checkConfig } from "../../src/node/config.js";
 import { HoldfastError } from "../../src/wire/errors.js";
 import { exportText } from "../../src/wire/export-entries.js";
+import { seedOr } from "../soak.js";
 
 const EXPORTS = String.raw`# A comment
 /site/home  192.0.2.0/255.255.255.0(rw,sync,no_subtree_check) \
@@ -36,7 +37,7 @@ describe("holdfast import nfs", () => {
   const oneOf = <T>(items: readonly T[]) => items[below(items.length)] as T;
   beforeEach(() => {
     directory = mkdtempSync(join(tmpdir(), "holdfast-import-"));
-    seed = 2049;
+    seed = seedOr(2049);
   });
   afterEach(() => rmSync(directory, { recursive: true }));
 

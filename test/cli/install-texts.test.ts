@@ -4,8 +4,9 @@ import { difference } from "../../src/cli/deploy/difference.js";
 import { firewallNote } from "../../src/cli/deploy/host-security.js";
 import { shellWords } from "../../src/cli/deploy/shell-words.js";
 import { HoldfastError } from "../../src/wire/errors.js";
+import { seedOr } from "../soak.js";
 
-const SEEDED = { seed: 1, numRuns: 500 };
+const SEEDED = { seed: seedOr(1), numRuns: 500 };
 
 describe("the words of a command", () => {
   const text = fc.string({ unit: fc.constantFrom(..."ab {}'\"\\\n\t$|&;>ü".split("")) });

@@ -9,8 +9,9 @@ import { type HeartbeatNetwork, LeaseKeeper } from "../../src/filenode/lease/lea
 import { createStateMachine } from "../../src/state/index.js";
 import type { v1 } from "../../src/wire/index.js";
 import { TestCluster } from "../replica/cluster.js";
+import { seedOr } from "../soak.js";
 
-const SEED = Number(process.env["SEED"] ?? 1);
+const SEED = seedOr(1);
 
 /** Heartbeats straight into the coordinators that run, but for those that cannot hear this node. */
 class Heartbeats implements HeartbeatNetwork {

@@ -6,8 +6,9 @@ import { v1 } from "../../src/wire/index.js";
 import { MEMBERS_EVERY_MS } from "../../src/wire/lease-term.js";
 import { limits } from "../../src/wire/limits.js";
 import { conf, memberRecord, TestCluster } from "../replica/cluster.js";
+import { seedOr } from "../soak.js";
 
-const SEED = Number(process.env["SEED"] ?? 1);
+const SEED = seedOr(1);
 const IDS = [1, 2, 3];
 const { leaseMs } = coordinatorDefaults;
 

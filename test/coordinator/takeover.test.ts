@@ -4,9 +4,10 @@ import { takeoverSlice } from "../../src/state/steps/takeover.js";
 import { clusterVersionOf } from "../../src/state/index.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
+import { seedOr } from "../soak.js";
 import { House, LEASE_MS } from "./house.js";
 
-const SEED = Number(process.env["SEED"] ?? 1);
+const SEED = seedOr(1);
 
 describe("takeover", () => {
   it("leaves nodes alone that send heartbeats, also across a change of leader", async () => {

@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import type { BugName } from "../mutants/all.js";
 import { LATE_MEMBER_BUGS } from "../mutants/bugs/late-member.js";
 import { planted } from "../mutants/planted.js";
+import { seedsOr } from "../soak.js";
 import * as model from "./model.js";
 
 const RUNS = Number(process.env["RUNS"] ?? 25);
-const FIRST = Number(process.env["SEED"] ?? 1);
-const SEEDS = Array.from({ length: RUNS }, (_, i) => FIRST + i);
+const SEEDS = seedsOr(1, RUNS);
 
 const delegating = (seed: number) => (seed % 5 > 0 ? { delegateAfter: 1 } : {});
 
@@ -41,6 +41,7 @@ describe("a cluster beside one that awaits each command", function () {
     it(`finds the planted bug that ${breaks}`, async () => {
       const wrong = await planted<typeof model>(name as BugName, import.meta.resolve("./model.js"));
       const search = async () => {
+        // The seed is fixed, because another may miss the bug.
         for (let seed = 1; seed <= 500; seed++) await wrong.playBeside(seed, { isLate: true });
       };
       await assert.rejects(search, { operator: "deepStrictEqual" });

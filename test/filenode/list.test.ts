@@ -4,13 +4,14 @@ import { page, SortedParts } from "../../src/vfs/sorted-parts.js";
 import { MemoryVfs } from "../../src/testing/memory/memory-vfs.js";
 import { Prng } from "../../src/testing/sim/prng.js";
 import type { v1 } from "../../src/wire/index.js";
+import { seedOr } from "../soak.js";
 import { TestClient, type TestNode, World } from "./world.js";
 
 const inOrder = (a: string, b: string) => (a < b ? -1 : a > b ? 1 : 0);
 
 describe("names that are sorted in parts", () => {
   it("come in order, page by page, each once", async () => {
-    const random = new Prng([1, 2, 3, 4]);
+    const random = new Prng([seedOr(1), 2, 3, 4]);
     for (let round = 0; round < 50; round++) {
       const all = new Set<string>();
       while (all.size < round * 7) all.add(random.below(100_000).toString(36));

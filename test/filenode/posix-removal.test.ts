@@ -9,7 +9,7 @@ import { access } from "../../src/wire/access.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 import type { v1 } from "../../src/wire/index.js";
 import { isRemoved } from "../../src/wire/paths.js";
-import { repeats } from "../soak.js";
+import { repeats, seedsOr } from "../soak.js";
 import { PosixCaller } from "./posix-caller.js";
 import { withRealms } from "./realms.js";
 import { guidOf, quiet, World } from "./world.js";
@@ -119,7 +119,7 @@ describe("names that go while POSIX handles have their files open", () => {
     await one.must({ makeDirectory: { share, path: "z/new" }, expected }, { request });
   });
 
-  for (let seed = 1; seed <= repeats(4, 200); seed++)
+  for (const seed of seedsOr(1, repeats(4, 200)))
     it(`random calls and failovers come to what a model of POSIX says, seed ${seed}`, async () => {
       const prng = new Prng([seed, 11, 12, 13]);
       const { world, node, n1, n2, one, two, kept, findings } = await start();

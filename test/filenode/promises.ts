@@ -9,6 +9,7 @@ import { Prng } from "../../src/testing/sim/prng.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
 import type { FILENODE_BUGS } from "../mutants/bugs/filenode.js";
+import { seedsOr } from "../soak.js";
 import { earlyWorld, PLAIN, READING } from "./early-world.js";
 import { guidOf, quiet, TestClient, World } from "./world.js";
 
@@ -29,7 +30,7 @@ export const promises: Record<keyof typeof FILENODE_BUGS, () => Promise<void>> =
     const { world: w, alice } = await world();
     const open = await alice.openFile("f");
     await alice.write(open, 0, "acknowledged");
-    for (let seed = 1; seed < 20; seed++) w.share.powerCut(new Prng([seed, 1, 2, 3]));
+    for (const seed of seedsOr(1, 19)) w.share.powerCut(new Prng([seed, 1, 2, 3]));
     assert.equal(await alice.read(open), "acknowledged");
   },
   async noLeaseCheckBeforeReply() {

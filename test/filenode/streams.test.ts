@@ -17,6 +17,7 @@ import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
 import { limits } from "../../src/wire/limits.js";
 import { until } from "../until.js";
+import { seedOr } from "../soak.js";
 import { useDiskShare } from "./disk-share.js";
 import type { TestClient } from "./world.js";
 
@@ -223,7 +224,7 @@ describe("Samba's DOS attributes", () => {
   });
 
   it("give only attributes that are kept, whatever the bytes are", () => {
-    const random = new Prng([7, 1, 2, 3]);
+    const random = new Prng([seedOr(7), 1, 2, 3]);
     for (let run = 0; run < 5_000; run++) {
       const [at = 0, byte = 0, length = 0] = random.bytes(3);
       const value = Buffer.from(DOSATTRIB[run % 3] ?? "", "hex");

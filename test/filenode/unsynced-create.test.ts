@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { Prng } from "../../src/testing/sim/prng.js";
 import { v1 } from "../../src/wire/index.js";
+import { seedsOr } from "../soak.js";
 import { TestClient, type TestNode, World } from "./world.js";
 
 /** A plain handle ends with its node, so its new file is not synced before the response; whoever syncs content syncs the name. */
@@ -27,7 +28,7 @@ describe("a file that was made through a plain handle", () => {
   }
 
   it("outlives a power failure once it was flushed", async () => {
-    for (let seed = 0; seed < ROUNDS; seed++) {
+    for (const seed of seedsOr(0, ROUNDS)) {
       const left = await afterPowerCut(seed, async (alice) => {
         const open = await alice.openFile("f", plain);
         await alice.write(open, 0, "text");
@@ -38,7 +39,7 @@ describe("a file that was made through a plain handle", () => {
   });
 
   it("outlives it once something was written through a persistent handle", async () => {
-    for (let seed = 0; seed < ROUNDS; seed++) {
+    for (const seed of seedsOr(0, ROUNDS)) {
       const left = await afterPowerCut(seed, async (alice) => {
         const open = await alice.openFile("f", plain);
         await alice.must({ close: { handle: open.handle ?? null } });
@@ -50,7 +51,7 @@ describe("a file that was made through a plain handle", () => {
 
   it("may be lost before", async () => {
     const left = new Set<string | null>();
-    for (let seed = 0; seed < ROUNDS; seed++)
+    for (const seed of seedsOr(0, ROUNDS))
       left.add(await afterPowerCut(seed, async (alice) => void (await alice.openFile("f", plain))));
     assert.ok(left.has(null));
   });

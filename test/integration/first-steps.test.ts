@@ -46,11 +46,12 @@ describe("the first steps after holdfast up", function () {
     if (["smbclient", "curl"].some((program) => spawnSync(program, ["--version"]).status !== 0)) this.skip();
     writeFileSync(join(directory, "README.md"), README);
     const lines = /another terminal:\n(.*?)\n\n/s.exec(up.said)?.[1]?.split("\n") ?? [];
+    const config = sambaConfig(directory);
     const outputs: string[] = [];
     for (const line of lines) {
       // The flags stand for what a user would type at the prompts.
       const answered = line
-        .replace("-U demo", `-U demo%${up.password} -s ${sambaConfig(directory)} -c 'get README.md -'`)
+        .replace("-U demo", `-U demo%${up.password} -s ${config} -c 'get README.md -'`)
         .replace("-u demo", `-u demo:${up.password} --noproxy '*'`);
       outputs.push(await must(answered));
     }

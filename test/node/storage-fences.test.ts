@@ -16,6 +16,7 @@ import { fenceSchema } from "../../src/node/schema/fence.js";
 import type { StateView } from "../../src/state/index.js";
 import { Prng } from "../../src/testing/sim/prng.js";
 import { commandsOf } from "../lab/manual.js";
+import { seedOr } from "../soak.js";
 
 const mount = (type: string, source = type): Mount => ({ point: "/mnt", type, source, options: [] });
 
@@ -243,7 +244,7 @@ describe("the fence for GlusterFS", () => {
   it("reads garbled output, or rejects it in words", () => {
     assert.throws(() => clientsIn(""), /unexpected output/);
     assert.equal(clientsIn("Brick : h:/b\nBrick is offline\n").get("h:/b")?.size, 0);
-    const prng = Prng.fromSeed(1);
+    const prng = Prng.fromSeed(seedOr(1));
     const peers = `${"0".repeat(36)}\th1 \tConnected \n`;
     for (let i = 0; i < 2_000; i++) {
       const bytes = Buffer.from(

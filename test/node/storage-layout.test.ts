@@ -7,6 +7,7 @@ import { layoutLines } from "../../src/fence/colocation.js";
 import { glusterFence } from "../../src/fence/gluster.js";
 import type { Run } from "../../src/fence/program.js";
 import { commandsOf } from "../lab/manual.js";
+import { seedOr } from "../soak.js";
 import { type CephCluster, cephCluster, cephOutputs } from "./ceph-maps.js";
 
 const HOSTS = ["192.0.2.1", "192.0.2.2", "192.0.2.3"] as const;
@@ -94,7 +95,7 @@ describe("Ceph on the cluster's hosts", () => {
           assert.match(warnings.join("\n"), /^the pause .* is unknown: unexpected output from ceph: .*$/);
         },
       ),
-      { seed: 1, numRuns: 50 },
+      { seed: seedOr(1), numRuns: 50 },
     ));
 });
 

@@ -21,6 +21,7 @@ import { fromServiceError, toServiceError } from "../../src/wire/grpc-errors.js"
 import { limits } from "../../src/wire/limits.js";
 import { type CertificateFiles, TestAuthority } from "../integration/certificates.js";
 import { freePort, until } from "../transport/fixtures.js";
+import { seedOr } from "../soak.js";
 
 type Served = ServerDuplexStream<Buffer, Buffer>;
 
@@ -193,7 +194,7 @@ describe("the raw TCP transport", () => {
       const call = await open(at(noisy));
       await new Promise((resolve) => call.on("end", resolve).on("error", resolve));
     });
-    await fc.assert(property, { seed: 7, numRuns: 200 });
+    await fc.assert(property, { seed: seedOr(7), numRuns: 200 });
     assert.equal(await responseTo(await open(at(port)), "well"), "well");
   });
 

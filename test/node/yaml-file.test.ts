@@ -7,6 +7,7 @@ import { readContextFile } from "../../src/cli/context-file.js";
 import { loadConfig } from "../../src/node/config.js";
 import { parseYaml } from "../../src/node/yaml-file.js";
 import { HoldfastError } from "../../src/wire/errors.js";
+import { seedOr } from "../soak.js";
 
 const NBSP = "\u00a0";
 const TEXT = `# A node
@@ -90,7 +91,7 @@ describe("a YAML file", () => {
       const text = all.reduce((now, [at, cut, put]) => now.slice(0, at) + put + now.slice(at + cut), TEXT);
       assert.match(complaint(text), /^$|^f\.yaml.+\. Next: .+$/);
     });
-    fc.assert(property, { seed: 1, numRuns: 1_000 });
+    fc.assert(property, { seed: seedOr(1), numRuns: 1_000 });
   });
 
   it("is read that way as a node's configuration and as a context file", () => {

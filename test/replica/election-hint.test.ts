@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
 import { rankAfter } from "../../src/replica/membership.js";
+import { seedOr } from "../soak.js";
 import { conf, storeKey, TestCluster } from "./cluster.js";
 
-const SEED = Number(process.env["SEED"] ?? 1);
+const SEED = seedOr(1);
 
 describe("broken link to the leader", () => {
   it("puts the survivors in one order that all agree on", () => {

@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
 import { Prng } from "../../src/testing/sim/prng.js";
 import { ErrorCode } from "../../src/wire/errors.js";
+import { seedOr } from "../soak.js";
 import { storeKey, TestCluster, versionOf } from "./cluster.js";
 
-const SEED = Number(process.env["SEED"] ?? 1);
+const SEED = seedOr(1);
 
 /** Proposes to a key of its own again and again; counts what was acknowledged and what stayed unknown. */
 function load(cluster: TestCluster, keys: number, rounds: number) {

@@ -2,10 +2,11 @@ import assert from "node:assert/strict";
 import { stalled } from "../../src/replica/ticks.js";
 import { nullMeter } from "../../src/runtime/index.js";
 import { ErrorCode } from "../../src/wire/errors.js";
+import { seedOr } from "../soak.js";
 import { bareMember } from "./bare-member.js";
 import { storeKey, TestCluster, versionOf } from "./cluster.js";
 
-const SEED = Number(process.env["SEED"] ?? 1);
+const SEED = seedOr(1);
 
 describe("replica, fitness to lead and time", () => {
   it("hands over when its disk hangs, and the cluster goes on without it", async () => {

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { replicaDefaults } from "../../src/replica/deps.js";
 import type { ReplicaNode } from "../../src/replica/replica.js";
+import { seedsOr } from "../soak.js";
 import { storeKey, TestCluster } from "./cluster.js";
 
 async function write(cluster: TestCluster, count: number): Promise<void> {
@@ -31,7 +32,7 @@ async function after(older: readonly number[], seed: number): Promise<TestCluste
 
 describe("older copies of disks, where nobody has gone on from them", () => {
   it("of a majority are told by the leader that brings them up to date, for a minute", async () => {
-    for (let seed = 1; seed <= 5; seed++) {
+    for (const seed of seedsOr(1, 5)) {
       const cluster = await after([2, 3], seed);
       const leader = cluster.leader as ReplicaNode;
       assert.equal(leader.raftId, 1, "only the one that has forgotten nothing can lead");
@@ -46,7 +47,7 @@ describe("older copies of disks, where nobody has gone on from them", () => {
   });
 
   it("of a minority, or members that were down, are nothing to tell", async () => {
-    for (let seed = 1; seed <= 5; seed++) {
+    for (const seed of seedsOr(1, 5)) {
       const cluster = await after([3], seed);
       for (const replica of cluster.running) assert.deepEqual(told(replica), []);
       cluster.crash(2);

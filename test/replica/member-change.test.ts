@@ -4,9 +4,10 @@ import { BOOTSTRAP_INDEX } from "../../src/storage/index.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import type { v1 } from "../../src/wire/index.js";
 import type { ReplicaNode } from "../../src/replica/replica.js";
+import { seedOr } from "../soak.js";
 import { conf, memberRecord, storeKey, TestCluster } from "./cluster.js";
 
-const SEED = Number(process.env["SEED"] ?? 1);
+const SEED = seedOr(1);
 
 /** Asks whoever leads until it is done, as the command line does. */
 async function change(

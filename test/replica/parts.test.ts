@@ -14,6 +14,7 @@ import {
 import { Entry, EntryKind } from "../../src/raft/index.js";
 import { Prng } from "../../src/testing/sim/prng.js";
 import { v1 } from "../../src/wire/index.js";
+import { seedOr } from "../soak.js";
 import { World } from "./world.js";
 
 describe("log record", () => {
@@ -115,7 +116,7 @@ describe("log record", () => {
 describe("forward filter", () => {
   it("admits each number once, in any order, and never again after it was forgotten", () => {
     const filter = new ForwardFilter();
-    const random = Prng.fromSeed(3);
+    const random = Prng.fromSeed(seedOr(3));
     const admitted = new Set<number>();
     for (let i = 0; i < 200_000; i++) {
       const number = Math.max(1, Math.floor(i / 2) + random.below(50));

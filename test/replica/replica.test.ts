@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { MessageKind } from "../../src/raft/index.js";
+import { seedOr } from "../soak.js";
 import { storeKey, TestCluster, versionOf } from "./cluster.js";
 
-const SEED = Number(process.env["SEED"] ?? 1);
+const SEED = seedOr(1);
 
 describe("replica", () => {
   it("elects a leader, initialises the cluster once, and answers a proposal with what it did", async () => {

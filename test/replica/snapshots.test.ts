@@ -2,10 +2,11 @@ import assert from "node:assert/strict";
 import { NODE_EXIT } from "../../src/runtime/exit-codes.js";
 import { encodeLogRecord } from "../../src/replica/log-record.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
+import { seedOr } from "../soak.js";
 import { conf, memberRecord, storeKey, TestCluster, versionOf } from "./cluster.js";
 import { keyMachine } from "./key-machine.js";
 
-const SEED = Number(process.env["SEED"] ?? 1);
+const SEED = seedOr(1);
 const TINY = { compactEntries: 20, compactKeepEntries: 5, snapshotChunkBytes: 300, stateWriteIntervalMs: 0 };
 
 async function write(cluster: TestCluster, count: number): Promise<void> {

@@ -47,10 +47,11 @@ describe(".ci/run", function () {
 
   it("runs the slow tier when the fast one has failed, and repeats the failures", () => {
     const { status, lines } = ci(
-      "echo FAILED a: b; echo 3 passed, 1 failed; exit 2",
+      "echo FAILED a: b; echo FAILED a: b; echo 3 passed, 1 failed; exit 2",
       "echo 4 passed, 0 failed",
     );
     assert.deepEqual([status, ...lines.slice(-2)], [1, "FAILED a: b", "7 passed, 1 failed"]);
+    assert.match(lines.at(-3) ?? "", /^Both tiers took/);
   });
 
   it("counts a tier that ends without a result as a failure", () => {

@@ -143,6 +143,25 @@ describe("the house rules", () => {
     );
   });
 
+  it("reject a seed that the soak cannot change, unless a comment says why", () => {
+    const bad = [
+      'const seed = Number(process.env["SEED"] ?? 1);',
+      "const options = { seed: 1, numRuns: 5 };",
+      "const random = new Prng([1, 2, 3, 4]);",
+      "for (let seed = 1; seed < 9; seed++) run(seed);",
+      "fc.assert(property);",
+    ];
+    const problems = problemsOf({
+      "../test/bad.ts": bad.join("\n"),
+      "../test/good.ts":
+        "fc.assert(p, { seed: seedOr(1) });\n// The seed is fixed, because it is recorded.\nconst SEED = 1;",
+    });
+    assert.deepEqual(
+      problems.map((line) => line.split(": take the seed")[0]),
+      bad.map((_, i) => `test/bad.ts:${i + 1}`),
+    );
+  });
+
   it("find an import cycle that closes through a type", () => {
     const problems = problemsOf({
       "vfs/a.ts": 'import { b } from "./b.js";\nimport { c } from "./c.js";',

@@ -6,6 +6,7 @@ import { fileURLToPath } from "node:url";
 import { isRoot, serviceDirectory, serviceNode, servicePath, serviceUser } from "../service-user.js";
 import { type Job, MAY_SKIP, mayAskRegistry } from "./plan.js";
 import { type Ending, runProcess } from "./process.js";
+import type { Slot } from "./queue.js";
 
 export const root = resolve(fileURLToPath(new URL("../../..", import.meta.url)));
 
@@ -18,10 +19,7 @@ export interface Result {
   readonly output: string;
 }
 
-export interface Conditions {
-  /** Selects the job's ports: see `freePorts` in test/integration/cluster.ts. */
-  readonly lane: number;
-  readonly idle: boolean;
+export interface Conditions extends Slot {
   /** In CI every program is installed, so a skip is a failure. */
   readonly strict: boolean;
 }

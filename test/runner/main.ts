@@ -2,6 +2,8 @@
  * `make test` (argument "fast"), `make test-slow` ("slow") and `make test-soak` ("soak"). ONLY selects areas. The last line
  * is "N passed, N failed", and the exit code says the same.
  */
+import { join } from "node:path";
+import { newSeed, seedOr } from "../soak.js";
 import { shareBuilds } from "./builds.js";
 import { type Result, root, runJob, tally } from "./job.js";
 import {
@@ -10,26 +12,33 @@ import {
   jobsOf,
   plan,
   problemsOf,
+  seededFiles,
   select,
   soakingFiles,
   type Stage,
+  TARGETS,
   testFiles,
   UnknownArea,
 } from "./plan.js";
 import { stopAll } from "./process.js";
-import { type Timed, timeLines } from "./times.js";
+import { inOrder, runQueue, type Slot } from "./queue.js";
+import { commandOf, search, searchJobs, withSeed } from "./search.js";
+import { keyOf, readDurations, type Timed, timeLines, writeDurations } from "./times.js";
 
-const TARGETS = { fast: "make test", slow: "make test-slow", soak: "make test-soak" } as const;
+/** The first orders the queue. A run writes only the second, so the order depends on the commit alone. */
+const COMMITTED_DURATIONS = join(root, "test", "runner", "durations.json");
+const MEASURED_DURATIONS = join(root, "dist", "durations.json");
 
 const tier = process.argv[2] === "slow" || process.argv[2] === "soak" ? process.argv[2] : "fast";
 const strict = process.env["CI"] === "true";
+const only = process.env["ONLY"] ?? "";
+const minutes = tier === "soak" && process.env["MINUTES"] ? Number(process.env["MINUTES"]) : null;
 const files = testFiles(root);
 const all = plan(files);
 const results: Result[] = [];
 /** Repeated at the end, which is what is kept of a long log. */
 const summary: string[] = [];
-const stageTimes: Timed[] = [];
-const jobTimes: Timed[] = [];
+const runs: { readonly job: Job; readonly began: number; readonly ended: number }[] = [];
 let interrupted = false;
 
 const secondsSince = (ms: number) => `${((performance.now() - ms) / 1000).toFixed(1)} s`;
@@ -42,10 +51,13 @@ function reject(why: string): never {
 function chosenJobs(): Job[] {
   const problems = problemsOf(all, files);
   if (problems.length > 0) reject(`${problems.join("\n")}\nNext: correct test/runner/plan.ts`);
+  if (minutes !== null && !(minutes > 0))
+    reject(`MINUTES=${process.env["MINUTES"]} is no positive number. Next: make test-soak MINUTES=20`);
   try {
-    return select(
-      jobsOf(tier, all, tier === "soak" ? soakingFiles(root, files) : []),
-      process.env["ONLY"] ?? "",
+    if (minutes !== null) return select(searchJobs(all, seededFiles(root, files)), only);
+    if (tier !== "soak") return select(jobsOf(tier, all, []), only);
+    return select(jobsOf(tier, all, soakingFiles(root, files)), only).map((job) =>
+      withSeed(job, seedOr(newSeed())),
     );
   } catch (error) {
     if (error instanceof UnknownArea) reject(error.message);
@@ -53,28 +65,45 @@ function chosenJobs(): Job[] {
   }
 }
 
-/** Runs jobs from the queue, one after the other. Each is printed whole when it ends, so that two do not mix their lines. */
-async function work(queue: Job[], { lane = 0, idle = false } = {}): Promise<void> {
-  for (let job = queue.shift(); job !== undefined && !interrupted; job = queue.shift()) {
-    const began = performance.now();
-    const result = await runJob(job, { lane, idle, strict });
-    const { name } = job;
-    results.push(result);
-    jobTimes.push({ name: `${name} (${job.stage})`, ms: performance.now() - began });
-    summary.push(...result.skipped.map((title) => `SKIPPED ${name}: ${title}`));
-    summary.push(...result.failed.map((title) => `FAILED ${name}: ${title}`));
-    console.log(`== ${name}: ${tally([result])} in ${secondsSince(began)}`);
-    if (result.output.trim() !== "") console.log(result.output.trimEnd());
-  }
+/** A job is printed whole when it ends, so that two do not mix their lines. */
+async function run(job: Job, slot: Slot): Promise<void> {
+  if (interrupted) return;
+  const began = performance.now();
+  const result = await runJob(job, { ...slot, strict });
+  const { name, env } = job;
+  results.push(result);
+  runs.push({ job, began, ended: performance.now() });
+  const failures = result.failed.map((title) => `FAILED ${name}: ${title}`);
+  if (failures.length > 0) failures.push(`Repeat it: ${commandOf(job)}`);
+  summary.push(...result.skipped.map((title) => `SKIPPED ${name}: ${title}`), ...failures);
+  const seed = env?.["SEED"] ? `, SEED=${env["SEED"]}` : "";
+  console.log(`== ${name}: ${tally([result])} in ${secondsSince(began)}${seed}`);
+  if (result.output.trim() !== "") console.log(result.output.trimEnd());
+  for (const line of failures) console.log(line);
 }
 
-const inLanes = (length: number, queue: Job[]) => () =>
-  Promise.all(Array.from({ length }, (_, lane) => work(queue, { lane })));
+function printTimes(): void {
+  const spanOf = (name: Stage): Timed => {
+    const own = runs.filter(({ job }) => job.stage === name);
+    return {
+      name,
+      ms: Math.max(...own.map(({ ended }) => ended)) - Math.min(...own.map(({ began }) => began)),
+    };
+  };
+  const stages = [...new Set(runs.map(({ job }) => job.stage))].map(spanOf);
+  const times = runs.map(({ job, began, ended }) => ({
+    name: `${job.name} (${job.stage})`,
+    ms: ended - began,
+  }));
+  for (const line of timeLines(tier, stages, times)) console.log(line);
+}
 
-async function stage(name: string, run: () => Promise<unknown>): Promise<void> {
-  const [began, jobsBefore] = [performance.now(), results.length];
-  await run();
-  if (results.length > jobsBefore) stageTimes.push({ name, ms: performance.now() - began });
+/** Replaces the durations of this tier, and keeps those of the others. */
+function recordDurations(): void {
+  const known = { ...readDurations(COMMITTED_DURATIONS), ...readDurations(MEASURED_DURATIONS) };
+  const others = Object.entries(known).filter(([key]) => !key.startsWith(tier));
+  const own = runs.map(({ job, began, ended }) => [keyOf(job), Math.ceil((ended - began) / 1000)] as const);
+  writeDurations(MEASURED_DURATIONS, Object.fromEntries([...others, ...own]));
 }
 
 function printLeftOut(chosen: readonly Job[]): void {
@@ -99,20 +128,20 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"])
 
 const jobs = chosenJobs();
 shareBuilds();
-const queueOf = (stage: Stage) => jobs.filter((job) => job.stage === stage);
 const began = performance.now();
 console.log(`The ${tier} tier: ${jobs.length} ${jobs.length === 1 ? "job" : "jobs"}`);
-const virtual = queueOf("virtual");
-const idleLane = work(virtual, { idle: true });
-await stage("parallel", inLanes(2, queueOf("parallel")));
-await stage("serial", () => work(queueOf("serial")));
-await stage("tolerant", inLanes(2, queueOf("tolerant")));
-await stage("rest of virtual", () => Promise.all([idleLane, work(virtual)]));
-await stage("alone", () => work(queueOf("alone")));
+if (minutes === null) await runQueue(inOrder(jobs, readDurations(COMMITTED_DURATIONS)), run);
+else await search(jobs, run, () => interrupted || performance.now() - began > minutes * 60_000);
 
 console.log(`\nThe ${tier} tier took ${secondsSince(began)}${interrupted ? ", and was interrupted" : ""}.`);
-for (const line of timeLines(tier, stageTimes, jobTimes)) console.log(line);
-printLeftOut(jobs);
+if (minutes === null) {
+  printTimes();
+  printLeftOut(jobs);
+  if (only === "" && !interrupted) recordDurations();
+} else
+  console.log(
+    `${new Set(runs.map(({ job }) => job.name)).size} of ${jobs.length} jobs got new seeds, in ${runs.length} runs.`,
+  );
 for (const line of summary) console.log(line);
 console.log(`\n${tally(results)}`);
 const isGreen =

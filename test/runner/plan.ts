@@ -1,19 +1,24 @@
 /** Which test runs in which tier, in which process, and beside what. Files are named as below test/, without ".test.ts". */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { seedOr } from "../soak.js";
+import { COSTLY } from "./costly.js";
 import { MUTANTS_IN_CI } from "./quick-mutants.js";
 
 /** CI runs the first two. */
 export type Tier = "fast" | "slow" | "soak";
 
+export const TARGETS = { fast: "make test", slow: "make test-slow", soak: "make test-soak" } as const;
+
 /**
+ * - `costly`: the files of costly.ts, two jobs at a time. They would starve a cluster beside them.
  * - `parallel`: two at a time, which fills two cores.
  * - `serial`: chaos runs and labs, one at a time.
  * - `tolerant`: tests that tolerate load, two at a time. They come when the guests' kernels have been downloaded.
  * - `virtual`: simulations in virtual time, whose results do not depend on the load. They run at idle priority beside those stages.
  * - `alone`: has the machine to itself.
  */
-export type Stage = "parallel" | "serial" | "tolerant" | "virtual" | "alone";
+export type Stage = "costly" | "parallel" | "serial" | "tolerant" | "virtual" | "alone";
 
 /** One process of a test run. */
 export interface Job {
@@ -70,6 +75,7 @@ const VIRTUAL = [
 ];
 const PRODUCT_SIMULATION = "simulation/cluster";
 const NAMED = [
+  ...COSTLY,
   ...REFERENCES,
   ...OWNERS,
   ...DISKS,
@@ -81,15 +87,6 @@ const NAMED = [
   PRODUCT_SIMULATION,
 ];
 
-/** The longest first, so that the lanes end together; those that compute alternate with those that start clusters. */
-const FIRST = [
-  ...["filenode", "node", "lint", "storage", "protocols", "torture", "state", "replica", "smoke"],
-  ...["filenode/crash", "integration/lifecycle", "integration/failover", "package"],
-  ...["integration/cli", "integration/disks", PRODUCT_SIMULATION, "mutants/planted", "torture/torture"],
-  // The many processes of smbtorture run beside the node with the longest lease.
-  ...["kernel/systemd", "protocols/smb/torture", "shared-storage/deployment", "auth/domain"],
-];
-
 /** Every test file in the sources of a checkout. */
 export function testFiles(root: string): string[] {
   return readdirSync(join(root, "test"), { recursive: true, encoding: "utf8" })
@@ -98,27 +95,40 @@ export function testFiles(root: string): string[] {
     .sort();
 }
 
-/** The files that import test/soak.ts, directly or through other modules of the tests. */
-export function soakingFiles(root: string, files: readonly string[]): string[] {
+/** The files that import test/soak.ts. */
+export const soakingFiles = (root: string, files: readonly string[]) => filesWith(/\/soak\.js"/, root, files);
+
+/** The files that do something else with another SEED. */
+export const seededFiles = (root: string, files: readonly string[]) =>
+  filesWith(/^import .*\bseeds?Or\b/m, root, files);
+
+/** The files that match `pattern`, or import a module of the tests that does. The runner's own tests are left out. */
+function filesWith(pattern: RegExp, root: string, files: readonly string[]): string[] {
   const sources = join(root, "test");
-  const imports = new Map<string, string[]>();
-  const importsOf = (path: string) => {
-    const text = () => (path.startsWith(sources) && existsSync(path) ? readFileSync(path, "utf8") : "");
-    const found =
-      imports.get(path) ??
-      [...text().matchAll(/from "(\.[^"]*)\.js"/g)].map(([, name]) => join(dirname(path), `${name}.ts`));
-    imports.set(path, found);
-    return found;
+  const modules = new Map<string, { matches: boolean; imports: string[] }>();
+  const read = (path: string) => {
+    const isRead = path.startsWith(sources) && dirname(path) !== join(sources, "runner") && existsSync(path);
+    const text = isRead ? readFileSync(path, "utf8") : "";
+    const imports = [...text.matchAll(/from "(\.[^"]*)\.js"/g)].map(([, name]) =>
+      join(dirname(path), `${name}.ts`),
+    );
+    return { matches: pattern.test(text), imports };
   };
   return files.filter((file) => {
     const reached = new Set([join(sources, `${file}.test.ts`)]);
-    for (const path of reached) for (const next of importsOf(path)) reached.add(next);
-    return reached.has(join(sources, "soak.ts"));
+    for (const path of reached) {
+      const module = modules.get(path) ?? read(path);
+      modules.set(path, module);
+      if (module.matches) return true;
+      for (const next of module.imports) reached.add(next);
+    }
+    return false;
   });
 }
 
 const directoryOf = (file: string) => file.split("/")[0] ?? file;
-const tierOf = (file: string): Tier => (file.endsWith(".soak") ? "soak" : SLOW.test(file) ? "slow" : "fast");
+const tierOf = (file: string): Tier =>
+  file.endsWith(".soak") ? "soak" : SLOW.test(file) || COSTLY.includes(file) ? "slow" : "fast";
 
 /** The job that a file belongs to. Files with the same job name share a process. */
 function placeOf(file: string): Omit<Job, "files"> {
@@ -129,6 +139,8 @@ function placeOf(file: string): Omit<Job, "files"> {
     if (OWNERS.includes(file)) return { ...fast, name: "filenode/owners", asCaller: true };
     return { ...fast, name: area, asCaller: false };
   }
+  if (COSTLY.includes(file))
+    return { name: `${area}/costly`, area, tier: "slow", stage: "costly", asCaller: false };
   const slow = {
     name: file.replace(/(\.root)?\.(slow|soak)$/, ""),
     area: area === "protocols" ? directoryOf(file.slice("protocols/".length)) : area,
@@ -168,14 +180,14 @@ function programs(): Job[] {
       ...{ name: "lint", area: "lint", tier: "fast", stage: "parallel" },
       command: ["npm", "run", "--silent", "lint"],
     },
-    { ...chaos, env: { SECONDS_MAX: "0", SEED: process.env["SEED"] || "1" } },
+    { ...chaos, env: { SECONDS_MAX: "0", SEED: String(seedOr(1)) } },
     { ...chaos, tier: "soak", env: { SECONDS_MAX: "600" } },
     { ...mutants, env: { MUTANT: MUTANTS_IN_CI.join(",") } },
     { ...mutants, tier: "soak", env: { MUTANT: "" } },
   ];
 }
 
-/** The jobs of all tiers, in the order in which they start. */
+/** The jobs of all tiers. */
 export function plan(files: readonly string[]): Job[] {
   const jobs = new Map<string, Job>();
   for (const file of files) {
@@ -183,8 +195,7 @@ export function plan(files: readonly string[]): Job[] {
     const key = JSON.stringify(place);
     jobs.set(key, { ...place, files: [...(jobs.get(key)?.files ?? []), file] });
   }
-  const rank = ({ name }: Job) => (FIRST.includes(name) ? FIRST.indexOf(name) : FIRST.length);
-  return [...programs(), ...jobs.values()].sort((a, b) => rank(a) - rank(b));
+  return [...programs(), ...jobs.values()];
 }
 
 /** The jobs of a tier. The soak tier also repeats the `soaking` files of the others, each in its usual stage. */

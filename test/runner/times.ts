@@ -1,4 +1,20 @@
-/** Where the time of a run went. .ci/run repeats these lines for both of its tiers. */
+/** Where the time of a run went. */
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import type { Job } from "./plan.js";
+
+/** The seconds that jobs have taken, by `keyOf`. */
+export type Durations = Readonly<Record<string, number>>;
+
+export const keyOf = ({ tier, name }: Job) => `${tier} ${name}`;
+
+export function readDurations(file: string): Durations {
+  return existsSync(file) ? (JSON.parse(readFileSync(file, "utf8")) as Durations) : {};
+}
+
+export function writeDurations(file: string, durations: Durations): void {
+  writeFileSync(file, `${JSON.stringify(durations, Object.keys(durations).sort(), 2)}\n`);
+}
+
 export interface Timed {
   readonly name: string;
   readonly ms: number;
@@ -6,6 +22,7 @@ export interface Timed {
 
 const LONGEST_JOBS = 10;
 
+/** .ci/run repeats these lines for both of its tiers. */
 export function timeLines(tier: string, stages: readonly Timed[], jobs: readonly Timed[]): string[] {
   const line = (kind: string, { name, ms }: Timed) =>
     `${kind.padEnd(5)} ${(ms / 1000).toFixed(0).padStart(5)} s  ${tier}: ${name}`;

@@ -2,8 +2,9 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import fc from "fast-check";
 import { BusyMap } from "../../src/runtime/busy-map.js";
+import { seedOr } from "../soak.js";
 
-const seed = Number(process.env["SEED"] ?? 1);
+const seed = seedOr(1);
 
 const steps = fc.array(
   fc.oneof(

@@ -52,7 +52,7 @@ describe("simulation of the whole product", () => {
   // What new seeds find is staged in regressions.ts: a change of the product moves what a seed does.
   if (!SOAK && !process.env.SEED) return;
   const first = seedOr(0);
-  const last = first + (process.env.SEED ? 0 : FURTHER_SEEDS - 1);
+  const last = first + (SOAK ? FURTHER_SEEDS - 1 : 0);
   it(`further seeds ${first} to ${last}`, async () => {
     const campaign = new Campaign(clusterWorld);
     for (let seed = first; seed <= last; seed++) await campaign.run(seed, false);

@@ -53,7 +53,7 @@ describe("simulation of the consensus core", () => {
   });
 
   const first = seedOr(1_000_000);
-  const last = first + (process.env.SEED ? 0 : FURTHER_SEEDS - 1);
+  const last = first + FURTHER_SEEDS - 1;
   it(`further seeds ${first} to ${last}`, async () => {
     const campaign = new Campaign(coreWorld);
     for (let seed = first; seed <= last; seed++) await campaign.run(seed, false);

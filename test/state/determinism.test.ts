@@ -4,11 +4,12 @@ import { createStateMachine } from "../../src/state/index.js";
 import { takeoverSlice } from "../../src/state/steps/takeover.js";
 import { wholeCommand } from "../../src/wire/decoded.js";
 import { v1 } from "../../src/wire/index.js";
+import { seedOr } from "../soak.js";
 import { asIndexed } from "./harness.js";
 import { programs } from "./programs.js";
 
 /** SEED and RUNS replay and lengthen. */
-const seed = Number(process.env["SEED"] ?? 20_261_122);
+const seed = seedOr(20_261_122);
 const numRuns = Number(process.env["RUNS"] ?? 150);
 
 // The second time with takeovers cut in pieces, which takes hundreds of sessions otherwise.

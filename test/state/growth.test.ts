@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import type { Store } from "../../src/state/store.js";
 import { addTo, listOf, removeFrom } from "../../src/state/tables/row-index.js";
 import { Prng } from "../../src/testing/sim/prng.js";
+import { seedOr } from "../soak.js";
 import { type Client, type OpenSpec, READ, RH, SHARE_NONE, World } from "./harness.js";
 
 /** Counts each read of a field of these rows. */
@@ -64,7 +65,7 @@ describe("state: the cost of a call does not grow with the handles of its file",
     });
 
   it("an index keeps its rows while an entry grows long and shrinks again", () => {
-    const prng = new Prng([1, 2, 3, 4]);
+    const prng = new Prng([seedOr(1), 2, 3, 4]);
     const index = new Map<string, number | number[]>();
     const expected = new Set<number>();
     for (let step = 0; step < 6_000; step++) {

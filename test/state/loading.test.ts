@@ -3,10 +3,11 @@ import { createStateMachine } from "../../src/state/index.js";
 import { Prng } from "../../src/testing/sim/prng.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
+import { seedOr } from "../soak.js";
 import { RWH, World } from "./harness.js";
 
 /** SEED replays the order. */
-const seed = Number(process.env["SEED"] ?? 20_261_122);
+const seed = seedOr(20_261_122);
 
 /** A state with something of each kind that refers to something else: replies, leases, tombstones, old connections. */
 function filled(): World {

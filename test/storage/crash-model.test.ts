@@ -2,11 +2,12 @@ import assert from "node:assert/strict";
 import type { ConfState, HardState, SnapshotMeta } from "../../src/raft/index.js";
 import { Prng } from "../../src/testing/sim/prng.js";
 import type { NodeStorage } from "../../src/storage/index.js";
+import { seedOr } from "../soak.js";
 import { CrashKv } from "./crash-kv.js";
 import { batch, change, conf, entry, opened, stateOf } from "./fixtures.js";
 import { chunkCrc } from "../../src/storage/state-snapshot.js";
 
-const SEED = Number(process.env["SEED"] ?? 20);
+const SEED = seedOr(20);
 const LIVES = 80;
 
 /** What a disk should hold, in plain values. */

@@ -2,9 +2,10 @@ import assert from "node:assert/strict";
 import { Prng } from "../../src/testing/sim/prng.js";
 import { crc32c } from "../../src/storage/rocksdb/rocks-crc.js";
 import { checkLog, type LogEnd, type LogFile } from "../../src/storage/rocksdb/rocks-log-check.js";
+import { seedOr } from "../soak.js";
 import { batchBytes, recordBytes } from "./log-writer.js";
 
-const SEED = Number(process.env["SEED"] ?? 1);
+const SEED = seedOr(1);
 const LOGS = Number(process.env["LOGS"] ?? 100);
 const SPACE_BYTES = 100_000;
 const SECTOR_BYTES = 512;

@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import type { Handle, Session } from "../../src/client/index.js";
 import type { ClusterNode } from "../../src/testing/cluster-world/cluster-node.js";
 import type { v1 } from "../../src/wire/index.js";
-import { repeats } from "../soak.js";
+import { repeats, seedOr } from "../soak.js";
 import { TransferWorld } from "./transfer-world.js";
 
-const SEED = Number(process.env["SEED"] ?? 1);
+const SEED = seedOr(1);
 const SEEDS = Number(process.env["RUNS"] ?? repeats(1, 2));
 
 /** What is on record, and some of its phases in milliseconds. */

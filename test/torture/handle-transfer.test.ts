@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { ErrorCode, HoldfastError, type Handle, type Session } from "../../src/client/index.js";
-import { repeats } from "../soak.js";
+import { repeats, seedOr } from "../soak.js";
 import { TransferWorld } from "./transfer-world.js";
 
-const SEED = Number(process.env["SEED"] ?? 1);
+const SEED = seedOr(1);
 const SEEDS = Number(process.env["RUNS"] ?? repeats(4, 12));
 
 function bytes(text: string): Uint8Array {
@@ -68,7 +68,7 @@ describe(`a handle is moved alone (SEED=${SEED})`, function () {
         const [first, second] = ["n1", "n2", "n3"].filter((name) => name !== home);
         assert(first && second);
         const appenders = [stays, goes].map((handle) => new Appender(handle, (ms) => world.pass(ms)));
-        await world.pass(20 + seed);
+        await world.pass(20 + (seed % 50));
         const operation = await world.move(goes, first);
         assert.equal(operation.items?.[0]?.epochAfter, (operation.items?.[0]?.epochBefore ?? 0) + 1);
         await world.until("its client serves it from there", () => goes.owner === first);

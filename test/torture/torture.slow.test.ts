@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import { SOAK } from "../soak.js";
+import { seedOr, SOAK } from "../soak.js";
 import { SITUATIONS } from "./failover.js";
 import { GROUPS } from "./groups.js";
 import { runCases } from "./run-cases.js";
 
-const SEED = Number(process.env["SEED"] ?? 1);
+const SEED = seedOr(1);
 
 describe("the whole stack, case by case", () => {
   for (const situation of SITUATIONS) {

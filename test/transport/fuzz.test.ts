@@ -4,10 +4,11 @@ import type { SnapshotSink } from "../../src/transport/api.js";
 import { makeHello } from "../../src/transport/handshake.js";
 import { fromWire, invalidMessage } from "../../src/transport/index.js";
 import { v1 } from "../../src/wire/index.js";
+import { seedOr } from "../soak.js";
 import { callRaw, framed } from "./raw-calls.js";
 import { commitsOf, heartbeat, startNode, until, type Node } from "./fixtures.js";
 
-const SEED = Number(process.env["SEED"] ?? 11);
+const SEED = seedOr(11);
 const ROUNDS = 150;
 
 const STRANGER = { clusterId: "c1", raftId: 9, incarnation: 1, name: "n9", diskId: "disk-9" };

@@ -9,10 +9,11 @@ import { introductions } from "../../src/replica/meetings.js";
 import type { v1 } from "../../src/wire/index.js";
 import { limits } from "../../src/wire/limits.js";
 import { bareMember } from "../replica/bare-member.js";
+import { seedOr } from "../soak.js";
 import { callRaw, framed } from "./raw-calls.js";
 import { commitsOf, freePort, heartbeat, startNode, until, type Node, type NodeSetup } from "./fixtures.js";
 
-const SEED = Number(process.env["SEED"] ?? 7);
+const SEED = seedOr(7);
 
 describe("peer links", () => {
   const nodes: Node[] = [];

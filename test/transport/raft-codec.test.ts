@@ -3,6 +3,7 @@ import fc from "fast-check";
 import { Entry, EntryKind, Message, MessageKind, type Entry as EntryType } from "../../src/raft/index.js";
 import { fromWire, invalidMessage, toWire } from "../../src/transport/raft-codec.js";
 import { v1 } from "../../src/wire/index.js";
+import { seedOr } from "../soak.js";
 
 const position = fc.oneof(
   fc.integer({ min: 0, max: 1000 }),
@@ -72,7 +73,7 @@ describe("raft codec", () => {
         assert.deepEqual(back, message);
         assert.deepEqual(Object.keys(back), Object.keys(message), "one shape");
       }),
-      { seed: Number(process.env["SEED"] ?? 1) },
+      { seed: seedOr(1) },
     );
   });
 

@@ -3,13 +3,14 @@ import { execFileSync } from "node:child_process";
 import fc from "fast-check";
 import { printable } from "../../src/wire/format.js";
 import { quoted } from "../../src/wire/shell.js";
+import { seedOr } from "../soak.js";
 
 const PARTS = [
   ...Array.from("a7 '\"\\$`!*?[]{}~#=&;|<>()-ü😀\n\t\r\x1b\x7f\x9b\u202e\u2066\u061c"),
   "$(echo ran)",
   "; echo ran",
 ];
-const WORDS = fc.sample(fc.string({ unit: fc.constantFrom(...PARTS) }), { seed: 1, numRuns: 1_000 });
+const WORDS = fc.sample(fc.string({ unit: fc.constantFrom(...PARTS) }), { seed: seedOr(1), numRuns: 1_000 });
 
 /** The arguments that a shell makes of these words. */
 function pasted(shell: string): string[] {

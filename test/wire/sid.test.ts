@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { decodeSid, encodeSid, parseSid } from "../../src/wire/sid.js";
+import { seedsOr } from "../soak.js";
 
 describe("SIDs", () => {
   it("have the binary form of MS-DTYP 2.4.2.2", () => {
@@ -20,7 +21,7 @@ describe("SIDs", () => {
 
   it("are rejected or survive a round trip, whatever the bytes", () => {
     let accepted = 0;
-    for (let seed = 0; seed < 2000; seed++) {
+    for (const seed of seedsOr(0, 2000)) {
       const bytes = createHash("sha512").update(String(seed)).digest();
       if (seed % 4 !== 0) bytes.set([1, seed % 17]);
       const decoded = decodeSid(bytes);

@@ -12,6 +12,7 @@ import {
   millisecondsOf,
   networksOf,
 } from "../../src/wire/typed-values.js";
+import { seedOr } from "../soak.js";
 
 const LAN = "192.0.2.0/24";
 
@@ -132,7 +133,7 @@ describe("typed values", () => {
       "/255.0.0.0",
       "\n",
     ];
-    let seed = 64;
+    let seed = seedOr(64);
     const below = (n: number) => (seed = (seed * 48_271) % 2_147_483_647) % n;
     let taken = 0;
     for (let round = 0; round < 5_000; round++) {

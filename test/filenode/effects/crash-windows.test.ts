@@ -11,6 +11,7 @@ import { MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import type { v1 } from "../../../src/wire/index.js";
 import { withRealms } from "../realms.js";
+import { seedOr } from "../../soak.js";
 import { inQuotas, inSubvolumes } from "./in-realms.js";
 import { build, checkOnce, inPlace, type Operation, operations, takeOver } from "./operations.js";
 
@@ -90,7 +91,7 @@ describe("an effect that stops anywhere is done exactly once or taken back", () 
     });
 
     it(`${operation.name}: with the power cut after each step, ${seeds} seeds`, async () => {
-      const first = Number(process.env["SEED"] ?? 1);
+      const first = seedOr(1);
       for (let seed = first; seed < first + seeds; seed++) {
         const random = new Prng([seed, 0x9e3779b9, 0x243f6a88, 0xb7e15162]);
         try {

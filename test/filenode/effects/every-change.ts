@@ -13,6 +13,7 @@ import { Prng } from "../../../src/testing/sim/prng.js";
 import { type ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import type { v1 } from "../../../src/wire/index.js";
 import { withRealms } from "../realms.js";
+import { seedOr } from "../../soak.js";
 import { build, checkOnce, hiddenNames, type Operation } from "./operations.js";
 
 const READS: ReadonlySet<MemoryOperation> = new Set(["stat", "open", "read", "list"]);
@@ -139,7 +140,7 @@ export function dieAfterEveryChange(
   for (const operation of operations)
     for (const cuts of CUTS)
       it(`${operation.name}: ${cuts.name}`, async () => {
-        const from = Number(process.env["SEED"] ?? 1);
+        const from = seedOr(1);
         let deaths = 0;
         for (let seed = from; seed < from + Math.min(cuts.seeds, seedsMax); seed++) {
           const random = new Prng([seed, 0x51ed270b, 0x243f6a88, 0xb7e15162]);

@@ -4,6 +4,7 @@ import { CoherenceProbe } from "../../../src/vfs/shares/coherence-probe.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
 import { MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
+import { seedOr, seedsOr } from "../../soak.js";
 
 const NODES = ["n1", "n2", "n3"];
 
@@ -49,12 +50,12 @@ async function watched(seed: number, looks: number, cached: readonly string[], q
 
 describe("whether nodes see each other's changes", () => {
   it("never blames storage that shows them at once, however unevenly the nodes run", async () => {
-    for (let seed = 1; seed <= 100; seed++)
+    for (const seed of seedsOr(1, 100))
       for (const sight of await watched(seed, 60, [])) assert.deepEqual(sight.lateFor(), [], `seed ${seed}`);
   });
 
   it("tells the node whose mount keeps attributes, and no other", async () => {
-    for (let seed = 1; seed <= 30; seed++) {
+    for (const seed of seedsOr(1, 30)) {
       const late = (await watched(seed, 120, ["n2"], 12)).map((sight) => sight.lateFor());
       assert.deepEqual(late, [[], ["n1", "n3"], []], `seed ${seed}`);
     }
@@ -128,7 +129,7 @@ describe("whether nodes see each other's changes", () => {
     const vfs = new MemoryVfs(new MemoryShare(), "n1");
     await vfs.makeDirectory(".holdfast");
     const sight = new CoherenceProbe("n1", () => "new");
-    const random = Prng.fromSeed(7);
+    const random = Prng.fromSeed(seedOr(7));
     const file = await vfs.create(".holdfast/look-n2");
     for (const text of [
       "",

@@ -11,6 +11,7 @@ import {
 } from "../../../src/vfs/name-log.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import { TestTime } from "../world.js";
+import { seedOr } from "../../soak.js";
 
 const DIRECTORY = ".holdfast/names";
 
@@ -91,7 +92,7 @@ describe("the log of names", () => {
   });
 
   it("skips damaged records", async () => {
-    const random = new Prng([5, 6, 7, 8]);
+    const random = new Prng([seedOr(5), 6, 7, 8]);
     const vfs = new MemoryVfs(share, "n1");
     await logAt("n1").append("a", { directoryId: "", name: "f" });
     const pieces = ['["a",', '"x"', ",", "]", "\n", "1", "null", "\0", "[", '"'];

@@ -8,6 +8,7 @@ import { Signal } from "../../../src/runtime/signal.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { ErrorCode } from "../../../src/wire/errors.js";
 import { quiet, TestLease, TestTime } from "../world.js";
+import { seedsOr } from "../../soak.js";
 
 /** A share on which calls on paths that begin with "hung" wait until `release`. */
 function hanging(budget: ThreadBudget, group: string, lease = new TestLease(1)) {
@@ -133,7 +134,7 @@ describe("calls into a share that hangs", () => {
   });
 
   it("all get their turn, within the limits, in whatever order they end", async () => {
-    for (let seed = 1; seed <= 30; seed++) {
+    for (const seed of seedsOr(1, 30)) {
       const random = Prng.fromSeed(seed);
       const threads = 1 + random.below(12);
       const budget = new ThreadBudget(threads);

@@ -7,13 +7,14 @@ import { realScheduler } from "../../../src/runtime/index.js";
 import { within } from "../../../src/runtime/wait.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { until } from "../cluster.js";
+import { seedOr } from "../../soak.js";
 import { GrpcFuzzer } from "./grpc.js";
 import { type Fuzzer, Odd } from "./odd.js";
 import { Rig, WITHIN_MS } from "./rig.js";
 import { SmbFuzzer } from "./smb.js";
 import { DavFuzzer } from "./webdav.js";
 
-const SEED = Number(process.env["SEED"] ?? 1);
+const SEED = seedOr(1);
 /** Of each protocol, between two failovers. */
 const REQUESTS = Number(process.env["REQUESTS"] ?? 200);
 /** A request may wait for a lock or a lease for ever: the next one goes out beside it. */
@@ -39,7 +40,7 @@ describe(`odd requests over SMB, WebDAV and gRPC (SEED=${SEED})`, function () {
     await kept.write(0, Buffer.from("safe"));
   });
   after(async () => {
-    if (process.env["SEED"]) console.log(Object.fromEntries(seen));
+    if (process.env["REPORT"]) console.log(Object.fromEntries(seen));
     grpc?.close();
     await bystander?.close();
     await rig?.destroy();
@@ -97,11 +98,14 @@ describe(`odd requests over SMB, WebDAV and gRPC (SEED=${SEED})`, function () {
     assert.equal(Buffer.from(await kept.read(0, 100)).toString(), "safe");
   });
 
+  it("cause no internal error", () => {
+    assert.deepEqual(
+      [...seen.keys()].filter((status) => status.includes(" FAULT")),
+      [],
+    );
+  });
+
   it("come far enough to matter", () => {
-    const faults = [...seen.keys()].filter((status) => status.includes(" FAULT"));
-    // Internal errors depend on how the protocols interleave, so they fail only a run that hunts for them.
-    if (process.env["SEED"]) assert.deepEqual(faults, []);
-    for (const fault of faults) console.log(`      ${fault}`);
     for (const protocol of Object.keys(fuzzers))
       assert.ok(
         (seen.get(`${protocol} SUCCESS`) ?? 0) >= REQUESTS / 20,

@@ -4,13 +4,14 @@ import { Prng } from "../../../src/testing/sim/prng.js";
 import { createStateMachine } from "../../../src/state/index.js";
 import { NodeStorage } from "../../../src/storage/index.js";
 import { memberRecord, TestCluster } from "../../replica/cluster.js";
+import { seedsOr } from "../../soak.js";
 
 const SEEDS = 5;
 
 describe("two of three members are lost under load", function () {
   this.timeout(60_000);
 
-  for (let seed = 1; seed <= SEEDS; seed++)
+  for (const seed of seedsOr(1, SEEDS))
     it(`the third goes on with all that it had, and shuts the others out: seed ${seed}`, async () => {
       const cluster = await TestCluster.of(3, seed, {}, createStateMachine);
       const { world } = cluster;

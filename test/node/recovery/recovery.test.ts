@@ -16,6 +16,7 @@ import { v1 } from "../../../src/wire/index.js";
 import { toSnapshotMeta } from "../../../src/wire/snapshot-meta.js";
 import { World } from "../../state/harness.js";
 import { batch, conf, entry, settled } from "../../storage/fixtures.js";
+import { seedOr } from "../../soak.js";
 
 const OLD = "0".repeat(32);
 
@@ -110,7 +111,7 @@ describe("a cluster that begins anew from what is left", function () {
     assert.ok(position.index > world.index + 1e9, "tokens of locks go on above the old ones");
 
     const bytes = readFileSync(file);
-    const prng = Prng.fromSeed(7);
+    const prng = Prng.fromSeed(seedOr(7));
     for (let i = 0; i < 40; i++) {
       const changed = Buffer.from(bytes);
       const place = prng.below(bytes.length);

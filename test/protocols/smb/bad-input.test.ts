@@ -25,6 +25,7 @@ import { utf16 } from "../../../src/protocols/smb/wire/layout.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { limits } from "../../../src/wire/limits.js";
 import { quiet } from "../../filenode/world.js";
+import { seedOr } from "../../soak.js";
 import { broken } from "./broken.js";
 import { type Response, createBody, fixed, SmbClient } from "./client.js";
 import { client, SmbWorld } from "./world.js";
@@ -84,7 +85,7 @@ describe("SMB: bad input ends in an answer or with the connection", () => {
   it("requests that were changed, cut or doubled", async () => {
     const world = new SmbWorld();
     const server = await world.server();
-    const random = new Prng([5, 6, 7, 8]);
+    const random = new Prng([seedOr(5), 6, 7, 8]);
     const witness = await client(server, "ben", 2);
     let ready: Prepared | null = null;
     for (let round = 0; round < ROUNDS; round++) {
@@ -111,7 +112,7 @@ describe("SMB: bad input ends in an answer or with the connection", () => {
 
   it("messages that are no messages end the connection", async () => {
     const server = await new SmbWorld().server();
-    const random = new Prng([1, 2, 3, 4]);
+    const random = new Prng([seedOr(1), 2, 3, 4]);
     for (let round = 0; round < 200; round++) {
       const anna = new SmbClient(server);
       const bytes = Buffer.from(random.bytes(random.below(200)));

@@ -6,6 +6,7 @@ import { callLsarpc, LOOKUPS_MAX } from "../../../src/protocols/smb/rpc/lsarpc.j
 import { countedString, POINTER, uint32s } from "../../../src/protocols/smb/rpc/ndr.js";
 import { SmbError } from "../../../src/protocols/smb/wire/errors.js";
 import { encodeSid } from "../../../src/wire/sid.js";
+import { seedOr } from "../../soak.js";
 
 const accounts = new ClusterAccounts({
   clusterId: "c",
@@ -60,6 +61,6 @@ describe("lsarpc", () => {
         .serve(input)
         .catch((error: unknown) => assert.ok(error instanceof SmbError && bytes.length > 0, String(error)));
     });
-    await fc.assert(fuzz, { seed: 5, numRuns: 3000 });
+    await fc.assert(fuzz, { seed: seedOr(5), numRuns: 3000 });
   });
 });

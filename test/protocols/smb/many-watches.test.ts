@@ -5,6 +5,7 @@ import { DeferredCommands } from "../../../src/filenode/commit/queue.js";
 import { Watch } from "../../../src/protocols/smb/watch.js";
 import { v1 } from "../../../src/wire/index.js";
 import { quiet, World } from "../../filenode/world.js";
+import { seedOr } from "../../soak.js";
 import { namesIn, notifyRequest, OPEN_DIRECTORY, send } from "./requests.js";
 import { client, SmbWorld } from "./world.js";
 
@@ -84,6 +85,6 @@ describe("SMB: many watches", () => {
       for (const watch of watches) watch.close();
       assert.deepEqual(await results[0], await results[1]);
     });
-    await fc.assert(property, { seed: 1, numRuns: 1_000 });
+    await fc.assert(property, { seed: seedOr(1), numRuns: 1_000 });
   });
 });

@@ -4,6 +4,7 @@ import { literalOf, matcher, PATTERN_LENGTH_MAX } from "../../../src/protocols/s
 import { STATUS_OBJECT_NAME_INVALID } from "../../../src/protocols/smb/wire/status.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { folded } from "../../../src/wire/folded.js";
+import { seedOr } from "../../soak.js";
 import { list, listRequest, OPEN_DIRECTORY, send } from "./requests.js";
 import { client, SmbWorld } from "./world.js";
 
@@ -23,7 +24,7 @@ function matchesSlowly(pattern: string, name: string): boolean {
 
 describe("SMB: search patterns", () => {
   it("match what backtracking matches", () => {
-    const random = new Prng([4, 3, 2, 1]);
+    const random = new Prng([seedOr(4), 3, 2, 1]);
     const text = (alphabet: string) =>
       Array.from({ length: random.below(7) }, () => alphabet[random.below(alphabet.length)]).join("");
     let matched = 0;
@@ -37,7 +38,7 @@ describe("SMB: search patterns", () => {
   });
 
   it("have a literal text that the stored name of each match contains", () => {
-    const random = new Prng([1, 2, 3, 4]);
+    const random = new Prng([seedOr(1), 2, 3, 4]);
     const alphabet = Array.from(
       "aAi. <:\u00e4\u00df\u0130\u0307\u0308\u0338\uf000\uf023\u1100\u1161\u{10428}",
     );

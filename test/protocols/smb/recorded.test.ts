@@ -8,6 +8,7 @@ import {
 } from "../../../src/protocols/smb/wire/header.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { quiet } from "../../filenode/world.js";
+import { seedOr } from "../../soak.js";
 import { broken } from "./broken.js";
 import { type Response, type Asked, fixed, type SmbClient } from "./client.js";
 import { client, SmbWorld } from "./world.js";
@@ -94,7 +95,7 @@ describe("SMB: what real clients have said", () => {
     const world = new SmbWorld();
     const server = await world.server();
     const witness = await client(server, "ben", 2);
-    const random = new Prng([9, 10, 11, 12]);
+    const random = new Prng([seedOr(9), 10, 11, 12]);
     const all = [...conversations().values()];
     for (let round = 0; round < ROUNDS; round++) {
       const whole = all[round % all.length] ?? [];

@@ -5,6 +5,7 @@ import { callSrvsvc } from "../../../src/protocols/smb/rpc/srvsvc.js";
 import { SmbError } from "../../../src/protocols/smb/wire/errors.js";
 import { STATUS_INSUFFICIENT_RESOURCES } from "../../../src/protocols/smb/wire/status.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
+import { seedOr } from "../../soak.js";
 import { broken } from "./broken.js";
 import { closeRequest, must } from "./requests.js";
 import { client, SmbWorld } from "./world.js";
@@ -22,7 +23,7 @@ describe("SMB: the server service", () => {
   });
 
   it("responds to damaged parameters, or rejects them", () => {
-    const random = new Prng([3, 1, 4, 1]);
+    const random = new Prng([seedOr(3), 1, 4, 1]);
     const getInfo = Buffer.concat([SERVER_NAME, structures([["Plans"]]).subarray(4), uint32s(1)]);
     let rejected = 0;
     for (let round = 0; round < 3_000; round++) {

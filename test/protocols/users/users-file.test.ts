@@ -12,6 +12,7 @@ import {
 } from "../../../src/auth/users/users-file.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { HoldfastError } from "../../../src/wire/errors.js";
+import { seedOr } from "../../soak.js";
 
 const NOTHING = { ntHash: null, password: null };
 
@@ -88,7 +89,7 @@ describe("the users file", () => {
         digest: tokenDigest(""),
       }),
     );
-    const random = new Prng([7, 7, 7, 7]);
+    const random = new Prng([seedOr(7), 7, 7, 7]);
     for (let i = 0; i < 3_000; i++) {
       const bytes = Buffer.from(good);
       for (let change = 0; change <= random.below(4); change++)

@@ -12,6 +12,7 @@ import { parseUsers, withoutUser } from "../../../src/auth/users/users-file.js";
 import { memoryLog } from "../../../src/testing/memory-runtime.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { HoldfastError } from "../../../src/wire/errors.js";
+import { seedOr } from "../../soak.js";
 
 const bin = fileURLToPath(new URL("../../../../bin/holdfast.js", import.meta.url));
 const NT = ntHash("right").toString("hex").toUpperCase();
@@ -48,7 +49,7 @@ describe("users files as operators bring them", () => {
       [...users.values()].slice(1).map((user) => user.ntHash),
       [null, null, null, null],
     );
-    const random = new Prng([2, 7, 1, 8]);
+    const random = new Prng([seedOr(2), 7, 1, 8]);
     for (let i = 0; i < 2_000; i++) {
       const line = Buffer.from(smbpasswd("anna", "U"));
       line[random.below(line.length)] = random.below(128);

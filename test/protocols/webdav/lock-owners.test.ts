@@ -5,6 +5,7 @@ import { parseNote } from "../../../src/protocols/webdav/locks.js";
 import { parseXml } from "../../../src/protocols/webdav/xml.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { v1 } from "../../../src/wire/index.js";
+import { seedOr } from "../../soak.js";
 import { ask, lock, LOCK_BODY } from "./ask.js";
 import { type DavNode, DavWorld } from "./dav-world.js";
 
@@ -73,7 +74,7 @@ describe("whose a WebDAV lock is", () => {
     ];
     for (const note of [null, [], ...wrong.map((field) => ({ ...NOTE, ...field }))])
       assert.equal(parseNote(blobOf(note)), null);
-    const random = new Prng([3, 1, 4, 1]);
+    const random = new Prng([seedOr(3), 1, 4, 1]);
     for (let i = 0; i < 2_000; i++) {
       const blob = blobOf(NOTE);
       blob[random.below(blob.length)] = random.below(256);

@@ -7,6 +7,7 @@ import { DavError } from "../../../src/protocols/webdav/errors.js";
 import { Origins } from "../../../src/protocols/webdav/origin.js";
 import { Urls } from "../../../src/protocols/webdav/urls.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
+import { seedOr } from "../../soak.js";
 import { ask, hrefsIn, lock } from "./ask.js";
 import { type DavOptions, DavWorld } from "./dav-world.js";
 
@@ -148,7 +149,7 @@ describe("the origin of a WebDAV request", () => {
   });
 
   it("and its URLs are read from any bytes, or refused; an href leads back to its place", () => {
-    const random = new Prng([9, 8, 7, 6]);
+    const random = new Prng([seedOr(9), 8, 7, 6]);
     const parts = [
       "/",
       "/",

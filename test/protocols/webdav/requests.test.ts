@@ -8,6 +8,7 @@ import { hex } from "../../../src/wire/format.js";
 import { limits } from "../../../src/wire/limits.js";
 import { v1 } from "../../../src/wire/index.js";
 import { until } from "../../until.js";
+import { seedOr } from "../../soak.js";
 import { ask, lock, LOCK_BODY } from "./ask.js";
 import { type DavNode, DavWorld } from "./dav-world.js";
 
@@ -242,7 +243,7 @@ describe("requests of WebDAV", () => {
     assert.equal(await find(" ".repeat(limits.xmlBytesMax - PROPFIND.length) + PROPFIND), 207);
     assert.equal(await find(" ".repeat(limits.xmlBytesMax + 1)), 413);
     assert.equal(await status("GET", `${url}/`, { headers: { "x-much": "x".repeat(maxHeaderSize) } }), 431);
-    const random = new Prng([5, 6, 7, 8]);
+    const random = new Prng([seedOr(5), 6, 7, 8]);
     for (let i = 0; i < 150; i++) {
       const body = Buffer.from(i % 2 === 0 ? PROPFIND : LOCK_BODY);
       for (let n = 0; n <= random.below(3); n++) body[random.below(body.length)] = random.below(256);

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { isValidRange, keepsOut, rangesMeet } from "../../../src/state/rules/lock-conflict.js";
 import { fromBigInt, toBigInt, U64_MAX } from "../../../src/wire/index.js";
+import { seedOr } from "../../soak.js";
 
 const range = { offset: 10, length: 10 };
 
@@ -43,7 +44,7 @@ describe("rules: byte-range locks (semantics F2)", () => {
         assert.equal(rangesMeet(a, b), slow(a, b));
         assert.equal(rangesMeet(b, a), rangesMeet(a, b), "symmetric");
       }),
-      { seed: Number(process.env["SEED"] ?? 1) },
+      { seed: seedOr(1) },
     );
   });
 });

@@ -5,6 +5,7 @@ import { Prng } from "../../../src/testing/sim/prng.js";
 import { v1 } from "../../../src/wire/index.js";
 import { limits } from "../../../src/wire/limits.js";
 import { assertCode, World } from "../harness.js";
+import { seedsOr } from "../../soak.js";
 
 const RAISE = { raiseLevel: { level: 7 } };
 
@@ -26,7 +27,7 @@ function locksInHandleRecords(world: World): number {
 
 describe("locks as records of their own, from cluster level 7 on", () => {
   it("give the results of level 6, through the raise and through restarts", () => {
-    for (let seed = 1; seed <= 10; seed++) {
+    for (const seed of seedsOr(1, 10)) {
       const prng = new Prng([seed, 2, 3, 4]);
       const [old, raised] = [setUp(6), setUp(6)];
       for (let step = 0; step < 200; step++) {

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { CompactMap, hashOf } from "../../../src/state/tables/compact-map.js";
+import { seedOr } from "../../soak.js";
 
 /** Equal in size and in what each key gives, whichever way it is asked. */
 function assertEqual(map: CompactMap<number>, model: ReadonlyMap<string, number>): void {
@@ -23,7 +24,7 @@ function colliding(count: number): string[] {
 }
 
 /** SEED and RUNS replay and lengthen. */
-const seed = Number(process.env["SEED"] ?? 20_261_122);
+const seed = seedOr(20_261_122);
 const numRuns = Number(process.env["RUNS"] ?? 100);
 
 describe(`compact map (SEED=${seed})`, () => {

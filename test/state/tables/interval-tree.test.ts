@@ -2,10 +2,11 @@ import assert from "node:assert/strict";
 import { endOf, rangesMeet } from "../../../src/state/rules/lock-conflict.js";
 import { IntervalTree } from "../../../src/state/tables/interval-tree.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
+import { seedOr } from "../../soak.js";
 
 describe("an interval tree", () => {
   it("finds what a scan finds, while it grows and shrinks", () => {
-    const prng = new Prng([1, 2, 3, 4]);
+    const prng = new Prng([seedOr(1), 2, 3, 4]);
     const draw = (id: number) => {
       // Around 2^53, where numbers end and bigints begin.
       const position = prng.pick([0n, 2n ** 53n - 20n]) + BigInt(prng.below(40));

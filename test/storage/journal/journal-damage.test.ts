@@ -18,8 +18,9 @@ import { realScheduler } from "../../../src/runtime/scheduler.js";
 import { realFiles } from "../../../src/storage/journal/files.js";
 import { openJournal, openJournalOn } from "../../../src/storage/journal/open-journal.js";
 import { batch, change, conf, entry, opened, settled, stateOf } from "../fixtures.js";
+import { seedOr } from "../../soak.js";
 
-const SEED = Number(process.env["SEED"] ?? 3);
+const SEED = seedOr(3);
 const PLACES = Number(process.env["PLACES"] ?? 60);
 const SEGMENT_BYTES = 64 * 1024;
 const ENTRIES = 1200;

@@ -4,8 +4,9 @@ import { Prng } from "../../../src/testing/sim/prng.js";
 import { entriesOf, isDeleted, keyEndOf, ENTRY_HEADER_BYTES } from "../../../src/storage/journal/entries.js";
 import { joined, MergedView } from "../../../src/storage/journal/merged-view.js";
 import { type Run, sortedRun } from "../../../src/storage/journal/run.js";
+import { seedOr } from "../../soak.js";
 
-const SEED = Number(process.env["SEED"] ?? 5);
+const SEED = seedOr(5);
 
 /** Keys that are alike at their beginnings, of many lengths, and with bytes of all values. */
 function drawKey(random: Prng): Buffer {

@@ -4,8 +4,9 @@ import { openJournalOn } from "../../../src/storage/journal/open-journal.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { type DirectoryWorld, SimDirectory } from "../../../src/testing/sim/sim-directory.js";
 import { SimSpace } from "../../../src/testing/sim/sim-space.js";
+import { seedOr } from "../../soak.js";
 
-const SEED = Number(process.env["SEED"] ?? 11);
+const SEED = seedOr(11);
 const SEGMENT_BYTES = 2 * 1024;
 
 type Model = ReadonlyMap<string, string>;

@@ -3,8 +3,9 @@ import { type WriteOp } from "../../../src/runtime/index.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { pairsOf } from "../../../src/storage/journal/entries.js";
 import { frameRecord, scanRecords, SECTOR } from "../../../src/storage/journal/record.js";
+import { seedOr } from "../../soak.js";
 
-const SEED = Number(process.env["SEED"] ?? 7);
+const SEED = seedOr(7);
 const random = Prng.fromSeed(SEED);
 
 function put(value: Uint8Array): WriteOp {

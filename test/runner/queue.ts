@@ -1,0 +1,79 @@
+/** The order in which jobs start, and which of them may run at the same time. */
+import type { Job, Stage } from "./plan.js";
+import { type Durations, keyOf } from "./times.js";
+
+/** Where a job runs. */
+export interface Slot {
+  /** Selects the job's ports: see `freePorts` in test/integration/cluster.ts. */
+  readonly lane: number;
+  readonly idle: boolean;
+}
+
+export type Run = (job: Job, slot: Slot) => Promise<void>;
+
+const STAGES: readonly Stage[] = ["costly", "parallel", "serial", "tolerant", "virtual", "alone"];
+
+/** These start together, so that the many processes of smbtorture run beside the node with the longest lease. */
+const PAIR = ["kernel/systemd", "protocols/smb/torture"];
+
+/** Orders the long jobs whose durations are not recorded. */
+const LONG = [
+  ...["filenode", "protocols", "lint", "state", "smoke", "cli", "node", "storage"],
+  ...["filenode", "protocols", "node", "storage", "upgrade", "state", "torture"].map(
+    (area) => `${area}/costly`,
+  ),
+  ...["filenode/crash", "integration/lifecycle", "integration/failover", "package"],
+  ...["integration/cli", "integration/disks", "simulation/cluster", "mutants/planted", "torture/torture"],
+  ...["shared-storage/deployment", "auth/domain"],
+];
+
+/** Jobs that may run together follow each other, the longest first, so that the lanes end together. A new job counts as long. */
+export function inOrder(jobs: readonly Job[], durations: Durations): Job[] {
+  const rank = (names: readonly string[], { name }: Job) =>
+    names.includes(name) ? names.indexOf(name) : names.length;
+  const seconds = (job: Job) => durations[keyOf(job)] ?? Number.MAX_SAFE_INTEGER;
+  return [...jobs].sort(
+    (a, b) =>
+      STAGES.indexOf(a.stage) - STAGES.indexOf(b.stage) ||
+      rank(PAIR, a) - rank(PAIR, b) ||
+      seconds(b) - seconds(a) ||
+      rank(LONG, a) - rank(LONG, b),
+  );
+}
+
+function mayRunBeside({ stage }: Job, other: Job): boolean {
+  const sharesCores = ["costly", "parallel", "tolerant"].includes(other.stage);
+  return sharesCores && (stage === other.stage || stage === "virtual");
+}
+
+/**
+ * Runs the jobs in their order on two lanes. The next one starts as soon as it may run beside the job in the other lane. Meanwhile a
+ * third lane takes simulations out of the queue, to use the CPU time that is left.
+ */
+export async function runQueue(jobs: readonly Job[], run: Run): Promise<void> {
+  const queue = [...jobs];
+  const simulations = (async () => {
+    for (const job of jobs) {
+      if (job.stage !== "virtual" || !queue.includes(job)) continue;
+      queue.splice(queue.indexOf(job), 1);
+      await run(job, { lane: 0, idle: true });
+    }
+  })();
+  const lanes = new Map<number, { readonly job: Job; readonly ended: Promise<unknown> }>();
+  const endings = () => [...lanes.values()].map(({ ended }) => ended);
+  for (let job = queue[0]; job !== undefined; job = queue[0]) {
+    const [other, second] = lanes.values();
+    if (second || (other && !mayRunBeside(job, other.job))) {
+      await Promise.race(endings());
+      continue;
+    }
+    queue.shift();
+    if (job.stage === "alone") await simulations;
+    const lane = lanes.has(0) ? 1 : 0;
+    const ended = run(job, { lane, idle: job.stage === "virtual" && other !== undefined }).then(() =>
+      lanes.delete(lane),
+    );
+    lanes.set(lane, { job, ended });
+  }
+  await Promise.all([simulations, ...endings()]);
+}
