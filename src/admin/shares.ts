@@ -9,7 +9,7 @@ import { type AskedCluster, askAny, askEach, askInTurn } from "./ask.js";
 import { collectStatus } from "./status.js";
 
 /** Their values are text, which YAML would cut at ` #` or take for a number. */
-const TEXT_FIELDS = ["path", "snapshots", "adopt"];
+const TEXT_FIELDS = ["path", "snapshots", "adopt", "newFileMode"];
 /** What begins a list in YAML, unlike an IPv6 address in brackets. */
 const YAML_LIST = /^\s*(\[(?![\da-f:]+\][/=(])|- |~$)/i;
 const POLL_MS = 250;

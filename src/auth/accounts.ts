@@ -17,6 +17,8 @@ export interface Accounts {
   lookupSid(sid: string): Promise<Account | null>;
   /** Takes `anna`, `user:anna`, `group:sales`, `cert:NAME`, `OFFICE\anna`, `Everyone` or a SID. */
   lookupName(name: string): Promise<Account | null>;
+  /** The ids of the local user with this uid, if there is one. */
+  idsOf?(uid: number): Identity["posix"];
 }
 
 /** What the accounts of a cluster are made from. All but the id is read again after `ClusterAccounts.refresh`. */
@@ -98,6 +100,15 @@ export class ClusterAccounts implements Accounts {
     this.identities.set(principal, identity);
     keepLast(this.identities, IDENTITIES_MAX);
     return identity;
+  }
+
+  idsOf(uid: number): Identity["posix"] {
+    const principals = [...this.membershipsNow().userIds].flatMap(([principal, ids]) =>
+      ids.uid === uid ? principal : [],
+    );
+    // Sorted, so that all nodes choose the same of several users with one uid.
+    const [first] = principals.sort();
+    return first === undefined ? undefined : this.identityOf(first).posix;
   }
 
   async lookupSid(sid: string): Promise<Account | null> {

@@ -11,6 +11,7 @@ export const LABELS: Readonly<Record<string, string>> = {
   nfs: "NFS exports",
   acls: "Windows ACLs",
   modes: "POSIX modes",
+  newFileMode: "Mode of new files",
   encrypt: "Require encryption",
   hidden: "Hide from lists",
 };

@@ -1,7 +1,14 @@
 /** The permissions of one user on a share that has ACLs. `resolve.ts` asks here before any call by path. */
 import { FROM_PARENT, grantedBy, grantedByParent } from "../acl/access-check.js";
-import { type Descriptor, Part, SACL_PARTS, saclEntries } from "../acl/descriptor.js";
-import { applyChange, inherit, OPEN_TO_ALL } from "../acl/inheritance.js";
+import {
+  Control,
+  decodeDescriptor,
+  type Descriptor,
+  Part,
+  SACL_PARTS,
+  saclEntries,
+} from "../acl/descriptor.js";
+import { applyChange, inherit, OPEN_TO_ALL, reinherit } from "../acl/inheritance.js";
 import { decodeNtacl, encodeNtacl } from "../acl/ntacl.js";
 import { DirectoryRight, formatRights, mapGeneric, VISIBLE } from "../acl/rights.js";
 import { type Identity, isAdministrator } from "../auth/identity.js";
@@ -11,6 +18,7 @@ import { ABSENT } from "../vfs/names.js";
 import { parentOf } from "../vfs/paths.js";
 import { access } from "../wire/access.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import type { v1 } from "../wire/index.js";
 import { readDescriptor } from "../vfs/directory.js";
 import { fileOfStream, isRemoved } from "../wire/paths.js";
 import type { Entry, Permissions } from "./permissions.js";
@@ -161,6 +169,22 @@ export class AclPermissions implements Permissions {
       );
     const parts = (given.dacl === undefined ? 0 : Part.DACL) | (given.sacl ? SACL_PARTS : 0);
     return encodeNtacl(applyChange(inherited, given, parts));
+  }
+
+  /** The same for a copy. One that is part of a move keeps the ACL of its original, and the owner if the user may name that. */
+  async attributeOfCopy(entry: Entry, original: v1.IOriginal | null | undefined): Promise<Uint8Array> {
+    if (!original?.moved || !original.descriptor?.length) return this.attributeOfNew(entry);
+    const { control, owner, group, dacl } = decodeDescriptor(original.descriptor);
+    const keepsOwner = owner !== null && (this.sids.has(owner) || isAdministrator(this.identity));
+    let moved: Descriptor = {
+      control,
+      owner: keepsOwner ? owner : (this.identity.sids[0] ?? null),
+      group,
+      dacl,
+    };
+    if (original.inherits)
+      moved = reinherit(await this.descriptorOf(parentEntry(entry.path)), moved, entry.directory);
+    return this.attributeOfNew(entry, { ...moved, control: moved.control | Control.AUTO_INHERIT_REQ });
   }
 
   /** The attribute that fixes the permissions of an entry without a descriptor, before it leaves the directory that they come from. */

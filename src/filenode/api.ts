@@ -127,6 +127,8 @@ export interface Check {
   readonly replaces?: boolean;
   /** Access mask for what is created. */
   readonly accessToNew?: number;
+  /** The path without symbolic links that the calls will name. Only this check sees the links, and so their owners. */
+  readonly leadsTo?: string | undefined;
 }
 
 /** One client connection. */

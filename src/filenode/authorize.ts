@@ -4,6 +4,7 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { NodeCore } from "./core.js";
 import { access } from "../wire/access.js";
 import { AclPermissions } from "./acls.js";
+import { withoutGroups } from "./link-owners.js";
 import { ModePermissions } from "./modes.js";
 import { entryOf, type Permissions } from "./permissions.js";
 import { NOBODY } from "../modes/rules.js";
@@ -34,11 +35,20 @@ export async function permissionsOn(
     : aclsOn(core, caller, { share, vfs });
 }
 
-function modesOn(core: NodeCore, { session, authSys }: Caller, share: string, vfs: Vfs): ModePermissions {
+export function modesOn(
+  core: NodeCore,
+  { session, authSys }: Caller,
+  share: string,
+  vfs: Vfs,
+): ModePermissions {
   if (!core.has("modes")) throw notUpgraded(share, "modes");
   return new ModePermissions(
     authSys?.isTrusted ? authSys : (core.identityOf(session).posix ?? NOBODY),
     vfs,
+    {
+      newFileMode: core.options.newFileMode?.(share),
+      credentialsOf: (uid) => core.accounts.idsOf?.(uid) ?? withoutGroups(uid),
+    },
     authSys,
   );
 }
@@ -132,7 +142,9 @@ export function searching(
     if (!isByFilehandle && path !== "")
       await modes.checkSearch(parentOf(found.path), start, found.parentStat);
     result.permissions = modes;
-    return found;
+    if (!found.stat?.link || (await modes.follows(found.stat.link))) return found;
+    // It looks like a link to nothing, so that it tells no user what a closed directory holds.
+    return { ...found, stat: { ...found.stat, directory: false, link: null } };
   };
   const result = { find, permissions: null as Permissions | null };
   return result;

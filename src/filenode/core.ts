@@ -62,6 +62,8 @@ export interface FileNodeOptions {
   readonly identify?: (principal: string) => Identity;
   /** Read at each use. Default: "off". */
   readonly aclMode?: (share: string) => AclMode;
+  /** The setting of a share with modes. Read at each use. */
+  readonly newFileMode?: (share: string) => number | undefined;
   /** Of the shares that have `sizeBytes`. */
   readonly reportedSizes?: Pick<ReadonlyMap<string, ReportedSize>, "get">;
   /** What the `Vfs` of a share was opened with. Default: nothing. */

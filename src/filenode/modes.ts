@@ -2,6 +2,8 @@
 import type { Descriptor } from "../acl/descriptor.js";
 import { mapGeneric } from "../acl/rights.js";
 import { accessMaskOf, descriptorOfMode } from "../modes/access-mask.js";
+import { labelsOfMoved, modeOfCopy } from "../modes/copies.js";
+import { gidOfSid, labelsOfDescriptor, uidOfSid } from "../modes/from-descriptor.js";
 import * as rules from "../modes/rules.js";
 import type { Change, Credentials, Inode, Labels, Refusal } from "../modes/rules.js";
 import type { OpenDirectory, Vfs, VfsStat } from "../vfs/api.js";
@@ -18,6 +20,17 @@ import type { Entry, Permissions } from "./permissions.js";
 export interface NewEntry extends Omit<Change, "times"> {
   /** The client has applied a umask of its own. */
   readonly isMasked: boolean;
+  /** The security descriptor of the create, and the SIDs of the user's account. */
+  readonly security?: { readonly given: Descriptor; readonly sids: readonly string[] } | undefined;
+  /** Of the file that it is a copy of. */
+  readonly original?: (Labels & { readonly isMoved: boolean }) | undefined;
+}
+
+/** What the permissions need to know beyond the user and the files. */
+export interface ModeContext {
+  /** The share's setting. */
+  readonly newFileMode: number | undefined;
+  credentialsOf(uid: number): Credentials;
 }
 
 /** How the inodes are read. */
@@ -32,6 +45,7 @@ export class ModePermissions implements Permissions {
   constructor(
     private readonly who: Credentials,
     private readonly vfs: Vfs,
+    private readonly context: ModeContext,
     /** Present if the caller is an NFS client. */
     private readonly authSys?: AuthSys,
   ) {}
@@ -74,8 +88,21 @@ export class ModePermissions implements Permissions {
     stats: readonly (VfsStat | null)[],
   ): Promise<(VfsStat | null)[]> {
     const shown: (VfsStat | null)[] = [];
-    for (const stat of stats) shown.push(stat?.link && !(await this.reaches(stat.link.target)) ? null : stat);
+    for (const stat of stats) shown.push(stat?.link && !(await this.follows(stat.link)) ? null : stat);
     return shown;
+  }
+
+  /** True if the user, and the owner of each link on the way, may look the link's target up. */
+  async follows({ target, owners }: NonNullable<VfsStat["link"]>): Promise<boolean> {
+    for (const each of [this, ...this.ofOthers(owners)]) if (!(await each.reaches(target))) return false;
+    return true;
+  }
+
+  /** The permissions of those of these users who may have less than this one. */
+  ofOthers(uids: readonly number[] = []): ModePermissions[] {
+    return [...new Set(uids)]
+      .filter((uid) => uid !== 0 && uid !== this.who.uid)
+      .map((uid) => new ModePermissions(this.context.credentialsOf(uid), this.vfs, this.context));
   }
 
   async descriptorOf(entry: Entry): Promise<Descriptor> {
@@ -121,6 +148,25 @@ export class ModePermissions implements Permissions {
     return change.mode && rules.modeAfterChmod(this.who, change.gid ?? inode.gid, change.mode);
   }
 
+  /**
+   * The chown and chmod that a descriptor stands for. With a DACL, ids that the user may not give are left out: an error would leave
+   * the file as open as it is.
+   */
+  async changeFor(entry: Entry, given: Descriptor, sids: readonly string[]): Promise<Change> {
+    const inode = await this.inodeOf(entry);
+    const { mode, uid, gid } = labelsOfDescriptor(this.who, sids, inode, given);
+    const owner = given.owner === sids[0] ? this.who.uid : uidOfSid(given.owner);
+    const hasIds =
+      (given.owner === null || owner === uid) && (given.group === null || gidOfSid(given.group) === gid);
+    if (given.dacl === undefined && !hasIds) throw this.denied(entry.path, "give away", "EPERM");
+    const change = {
+      mode: given.dacl === undefined ? undefined : mode,
+      uid: uid === inode.uid ? undefined : uid,
+      gid,
+    };
+    return { ...change, mode: await this.checkChange(entry, change) };
+  }
+
   async isOwnerOrRoot(entry: Entry): Promise<boolean> {
     return rules.isOwnerOrRoot(this.who, await this.inodeOf(entry));
   }
@@ -128,11 +174,25 @@ export class ModePermissions implements Permissions {
   /** Another owner or group than the creator's counts as a chown. */
   async labelsOfNew({ path, directory }: Entry, asked: NewEntry): Promise<Labels> {
     const parent = await this.directoryAt(parentOf(path));
-    const umask = asked.isMasked && asked.mode !== undefined ? 0 : rules.umaskIn(parent);
+    const umask =
+      asked.isMasked && asked.mode !== undefined ? 0 : rules.umaskIn(parent, this.context.newFileMode);
     const mode = (asked.mode ?? (directory ? 0o777 : 0o666)) & ~umask;
     const inode = rules.newInode(this.who, parent, directory ? "directory" : "file", mode);
     this.refuse(path, "give away", rules.refusalToChange(this.who, inode, asked));
-    return { mode: inode.mode, uid: asked.uid ?? inode.uid, gid: asked.gid ?? inode.gid };
+    const { security, original } = asked;
+    if (security) return labelsOfDescriptor(this.who, security.sids, inode, security.given);
+    if (original?.isMoved) return labelsOfMoved(this.who, inode, original);
+    return {
+      mode: original ? modeOfCopy(inode, original) : inode.mode,
+      uid: asked.uid ?? inode.uid,
+      gid: asked.gid ?? inode.gid,
+    };
+  }
+
+  /** The mode on the storage for a staged copy. It limits that of the file which the copy becomes (`effects/staged-labels.ts`). */
+  async modeOfStagedCopy(from: string, to: string): Promise<number> {
+    const made = await this.labelsOfNew({ path: to, directory: false }, { isMasked: false });
+    return modeOfCopy(made, await this.inodeOf({ path: from, directory: false }));
   }
 
   private maskOf(inode: Inode): number {
@@ -151,7 +211,7 @@ export class ModePermissions implements Permissions {
     return rules.refusalToRemove(this.who, await this.directoryAt(parentOf(file)), inode);
   }
 
-  private async reaches(path: string): Promise<boolean> {
+  async reaches(path: string): Promise<boolean> {
     try {
       await this.checkSearch(parentOf(path), this.vfs);
       return true;
@@ -166,7 +226,7 @@ export class ModePermissions implements Permissions {
     if (!rules.may(this.who, directory, rules.X_OK)) throw this.denied(path, "search");
   }
 
-  private async inodeOf({ path, stat }: Entry): Promise<Inode> {
+  async inodeOf({ path, stat }: Entry): Promise<Inode> {
     const file = fileOfStream(path);
     if (file !== null) return readInode(this.vfs, file);
     const inode = await readInode(this.vfs, path, stat);

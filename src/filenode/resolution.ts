@@ -76,6 +76,8 @@ export interface Resolved {
   readonly permissions: Permissions | null;
   /** What the file's ACL or mode grants the caller; everything without these, and for a file that does not exist. */
   readonly rights: number;
+  /** What its mode grants the other users whose links have led to it, if any have. `rights` has no more. */
+  readonly ofLinkOwners?: number;
   /** Closes the directory before the call ends. `vfs` walks from the root afterwards. */
   close(): void;
 }

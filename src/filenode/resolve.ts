@@ -23,7 +23,8 @@ import { limits } from "../wire/limits.js";
 import { isInSnapshot, isRoot, parentOf, streamsDirectory } from "../wire/paths.js";
 import { afterCreates } from "./files/new-entries.js";
 import type { Caller, Named, Resolved, Use, Wanted } from "./resolution.js";
-import { authorizeFile, notUpgraded, orAnyRight, permissionsOn, searching } from "./authorize.js";
+import { authorizeFile, modesIn, notUpgraded, orAnyRight, permissionsOn, searching } from "./authorize.js";
+import { authorizeLinkOwners, deniedToLinkOwner } from "./link-owners.js";
 
 type Beside = Pick<Resolved, "vfs"> & Partial<Pick<Resolved, "path" | "parentStat">>;
 
@@ -110,7 +111,7 @@ async function resolveFile(
   const follows = core.featuresOf(share).followSymlinks && !caller.session.record.posix;
   await rejectReservedAlias(start, file);
   for (let tries = 1; ; tries++) {
-    const { path, stat, parent, parentStat, link }: Followed = await (follows
+    const { path, stat, parent, parentStat, link, linkOwners }: Followed = await (follows
       ? followLinks(find, file, followsLast)
       : find(file));
     caller.directories.push(parent);
@@ -129,7 +130,10 @@ async function resolveFile(
         return { ...found, stat: shown, permissions, rights };
       }
       const rights = most & (await authorizeFile(caller, permissions, path, stat, wanted));
-      return copyOf(found, { permissions, rights });
+      const owners = linkOwners && modesIn(permissions)?.ofOthers(linkOwners);
+      if (!owners?.length) return copyOf(found, { permissions, rights });
+      const ofLinkOwners = await authorizeLinkOwners(owners, start, found, wanted);
+      return { ...found, permissions, rights: rights & ofLinkOwners, ofLinkOwners };
     } catch (error) {
       // It was removed between the stat and the read of its descriptor.
       const isGone = error instanceof HoldfastError && error.code === ErrorCode.OBJECT_NAME_NOT_FOUND;
@@ -212,6 +216,10 @@ async function resolveStream(
     lookupFor(core, caller, share, wanted),
   );
   parent.close();
+  // Adding or removing a stream writes its file.
+  const writes = stat === null ? wanted.creates !== undefined : wanted.access & access.delete;
+  const isWritable = (file.ofLinkOwners ?? access.all) & access.writeData;
+  if (writes && !isWritable) throw deniedToLinkOwner(file.path);
   if (stat === null && wanted.creates !== undefined) {
     checkMayCreate(core, caller, share, path);
     await permissions?.check(
@@ -230,7 +238,13 @@ async function resolveStream(
         },
       );
   }
-  return { ...file, path, stat, rights: file.rights & (own ?? access.all), link: undefined };
+  return {
+    ...file,
+    path,
+    stat,
+    rights: file.rights & (own ?? access.all) & ~(isWritable ? 0 : access.delete),
+    link: undefined,
+  };
 }
 
 function checkMayCreate(core: NodeCore, caller: Caller, share: string, path: string): void {

@@ -10,6 +10,7 @@ import {
   may,
   R_OK,
   refusalToRemove,
+  S_ISVTX,
   W_OK,
   X_OK,
 } from "./rules.js";
@@ -33,8 +34,8 @@ export function accessMaskOf(who: Credentials, inode: Inode): number {
 }
 
 /** The SIDs by which Samba and Windows show "Unix User" and "Unix Group". */
-const sidOfUid = (uid: number) => `S-1-22-1-${uid}`;
-const sidOfGid = (gid: number) => `S-1-22-2-${gid}`;
+export const sidOfUid = (uid: number) => `S-1-22-1-${uid}`;
+export const sidOfGid = (gid: number) => `S-1-22-2-${gid}`;
 
 /** Those that count in a result of `descriptorOfMode`. */
 export function sidsOf({ uid, gid, gids }: Credentials): string[] {
@@ -42,11 +43,13 @@ export function sidsOf({ uid, gid, gids }: Credentials): string[] {
 }
 
 /** For showing a file's owner, group and mode. A class is denied what only a later class has. */
-export function descriptorOfMode({ mode, uid, gid }: Inode): Descriptor {
+export function descriptorOfMode({ type, mode, uid, gid }: Inode): Descriptor {
+  const ofWriters = type === "directory" && !(mode & S_ISVTX) ? DirectoryRight.deleteChild : 0;
+  const rightsOf = (bits: number) => rightsOfBits(bits) | (bits & W_OK ? ofWriters : 0);
   const [owner, group] = [sidOfUid(uid), sidOfGid(gid)];
   const entries = (sid: string, own: number, later: number): Ace[] => [
-    { allow: false, flags: 0, sid, mask: rightsOfBits(later & ~own) & ~(OF_ANYONE | OF_OWNER) },
-    { allow: true, flags: 0, sid, mask: rightsOfBits(own) },
+    { allow: false, flags: 0, sid, mask: rightsOf(later & ~own) & ~(OF_ANYONE | OF_OWNER) },
+    { allow: true, flags: 0, sid, mask: rightsOf(own) },
   ];
   const dacl = [
     ...entries(owner, mode >> 6, (mode >> 3) | mode),

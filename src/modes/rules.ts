@@ -38,8 +38,8 @@ export const W_OK = 2;
 export const X_OK = 1;
 
 const S_ISGID = 0o2000;
-const S_ISVTX = 0o1000;
-const PERMISSIONS = 0o777;
+export const S_ISVTX = 0o1000;
+export const PERMISSIONS = 0o777;
 const EXECUTE_BITS = 0o111;
 
 const isRoot = ({ uid }: Credentials) => uid === 0;
@@ -88,6 +88,15 @@ export function refusalToChange(who: Credentials, inode: Inode, { mode, uid, gid
   return gid === undefined || gid === inode.gid || isInGroup(who, gid) ? null : "EPERM";
 }
 
+/** The ids that a file has after the user has tried to give it each of those that are `wanted`. */
+export function allowedIds(who: Credentials, inode: Inode, wanted: Change): Omit<Labels, "mode"> {
+  const { uid = inode.uid, gid = inode.gid } = wanted;
+  return {
+    uid: refusalToChange(who, inode, { uid }) ? inode.uid : uid,
+    gid: refusalToChange(who, inode, { gid }) ? inode.gid : gid,
+  };
+}
+
 /** chmod(2) drops the setgid bit of a group that the user is not in, without an error. */
 export function modeAfterChmod(who: Credentials, gid: number, mode: number): number {
   return isRoot(who) || isInGroup(who, gid) ? mode : mode & ~S_ISGID;
@@ -105,6 +114,8 @@ export function newInode(who: Credentials, parent: Inode, type: Inode["type"], m
 }
 
 /** For protocols whose clients have no umask. A setgid directory is where a group works together. */
-export function umaskIn(parent: Inode): number {
+export function umaskIn(parent: Inode, newFileMode?: number): number {
+  // A class that may read new files may search new directories.
+  if (newFileMode !== undefined) return PERMISSIONS & ~(newFileMode | ((newFileMode >> 2) & EXECUTE_BITS));
   return parent.mode & S_ISGID ? 0o002 : 0o022;
 }

@@ -30,7 +30,7 @@ import { protocolsOf } from "./protocols.js";
 import { Revocation } from "./revocation.js";
 import type { Rights } from "./rights.js";
 import { ServedShares } from "./shares/served-shares.js";
-import { aclModeOf, settingDoubts } from "./shares/share-settings.js";
+import { aclModeOf, newFileModeOf, settingDoubts } from "./shares/share-settings.js";
 import type { v1 } from "../wire/index.js";
 import { SnapshotWatch } from "./shares/snapshot-watch.js";
 import { reportedSizes, spaceReader } from "./shares/share-space.js";
@@ -270,6 +270,7 @@ async function startFileNode(parts: FileNodeParts, grpc: GrpcServer, role: Coord
     accounts: rights.accounts,
     features: (share) => config.shares.find(({ name }) => name === share),
     aclMode: (share) => aclModeOf(config.shares.find(({ name }) => name === share)),
+    newFileMode: (share) => newFileModeOf(config.shares.find(({ name }) => name === share)),
     identify: (principal) => rights.identityOf(principal),
     get rights() {
       return rights.ofShares;

@@ -127,6 +127,8 @@ const FEATURES = {
 
   /** An entry clears the revocations of a node lease that no majority shares. */
   reinstatedLeases: 12,
+  /** A share definition may have `newFileMode`. */
+  newFileModes: 12,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -25,7 +25,12 @@ export interface VfsStat {
   /** This process has it open on network storage. If a name of it is unlinked, NFS keeps a `.nfsXXXX` in that directory meanwhile. */
   readonly openHere?: true;
   /** Of a symbolic link, where a share has them: what it leads to, whose size and times these are. Null: nothing that is served. */
-  readonly link?: { readonly target: string; readonly fileId: string } | null;
+  readonly link?: {
+    readonly target: string;
+    readonly fileId: string;
+    /** The uids that own this link and the others on its way. */
+    readonly owners?: readonly number[];
+  } | null;
   /** See `StatOptions.withDescriptor`. Null: it has none. Absent: it was not read. */
   readonly descriptor?: Uint8Array | null;
   /** See `StatOptions.posix`. */

@@ -34,12 +34,14 @@ export function withSymlinks(posix: PosixVfs, root: string, vfs: Vfs = posix): V
     posix
       .at(path, path, async (name) => {
         const stats = await lstat(name, { bigint: true });
-        return stats.isSymbolicLink() ? { own: toVfsStat(stats), text: await readlink(name) } : null;
+        return stats.isSymbolicLink()
+          ? { own: toVfsStat(stats), changedNs: stats.ctimeNs, text: await readlink(name) }
+          : null;
       })
       .catch(orNull);
 
-  /** The path without links that a link leads to; null if the way leaves the share, is a loop, or is too long. */
-  async function targetOf(link: string): Promise<string | null> {
+  /** The path without links that a link leads to; null if the way leaves the share, is a loop, or is too long. It adds to `owners`. */
+  async function targetOf(link: string, owners: number[]): Promise<string | null> {
     let at = parentOf(link);
     const rest = [link.slice(at === "" ? 0 : at.length + 1)];
     for (let links = 0, components = 0; rest.length > 0; components++) {
@@ -48,7 +50,14 @@ export function withSymlinks(posix: PosixVfs, root: string, vfs: Vfs = posix): V
       if (name === "" || name === ".") continue;
       if (name === ".." ? at === "" : !isClientName(name)) return null;
       const next = name === ".." ? parentOf(at) : at === "" ? name : `${at}/${name}`;
-      const text = name === ".." ? undefined : (await linkAt(next))?.text;
+      const found = name === ".." ? null : await linkAt(next);
+      if (found !== null) {
+        const now = await posix.stat(next, { posix: true }).catch(orNull);
+        // The text must not be that of another link, which had the name for a moment.
+        if (now?.fileId !== found.own.fileId || now.posix?.changedNs !== found.changedNs) return null;
+        owners.push(now.posix.uid);
+      }
+      const text = found?.text;
       if (text === undefined) at = next;
       else if (++links > LINKS_MAX) return null;
       else if (!text.startsWith("/")) rest.unshift(...text.split("/"));
@@ -65,12 +74,13 @@ export function withSymlinks(posix: PosixVfs, root: string, vfs: Vfs = posix): V
   async function statLink(path: string, shows: "link" | "target"): Promise<VfsStat | null> {
     const link = await linkAt(path);
     if (link === null) return null;
-    const target = await targetOf(path);
+    const owners: number[] = [];
+    const target = await targetOf(path, owners);
     const statOf = (path: string) => rejectReservedAlias(posix, path).then(() => posix.stat(path));
     const stat = target === null ? null : await statOf(target).catch(orNull);
     if (target === null || stat === null) return { ...link.own, link: null };
     const shown = shows === "target" ? stat : { ...link.own, directory: stat.directory };
-    return { ...shown, readOnly: false, link: { target, fileId: stat.fileId } };
+    return { ...shown, readOnly: false, link: { target, fileId: stat.fileId, owners } };
   }
 
   const plain = routedVfs(

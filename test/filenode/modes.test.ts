@@ -165,8 +165,8 @@ describe("modes for the sessions of SMB, WebDAV and gRPC", () => {
     assert.equal(await labels("d"), "3777 2001:2001");
   });
 
-  it("a file's security descriptor shows its mode, and cannot be set", async () => {
-    const { anna, chmod } = await start();
+  it("a file's security descriptor shows its mode, and sets it once for each request", async () => {
+    const { anna, chmod, labels } = await start();
     await anna.must(put("f"));
     await chmod("f", 0o604, { gid: 3000 });
     const descriptor =
@@ -175,6 +175,12 @@ describe("modes for the sessions of SMB, WebDAV and gRPC", () => {
       grantedBy(decodeDescriptor(descriptor), new Set(sidsOf(who))) & (access.readData | access.writeData);
     assert.deepEqual([IDS.anna, IDS.ben, { uid: 9, gid: 9, gids: [] }].map(data), [3, 0, 1]);
     const handle = (await anna.must(opening("f", access.genericAll))).open?.handle ?? null;
-    await anna.refused(ErrorCode.NOT_SUPPORTED, { setInfo: { handle, security: { descriptor, parts: 4 } } });
+    const [set, request] = [{ setInfo: { handle, security: { descriptor, parts: 4 } } }, anna.requestId()];
+    await chmod("f", 0o666, { gid: 2001 });
+    await anna.must(set, { request });
+    assert.equal(await labels("f"), "604 2001:3000");
+    await chmod("f", 0o600);
+    await anna.must(set, { request, replay: true });
+    assert.equal(await labels("f"), "600 2001:3000");
   });
 });

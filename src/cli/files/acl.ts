@@ -74,7 +74,9 @@ export function acl(context: CliContext, given: string, options: AclOptions): Pr
     if (edit === null) return show(context, session, file, await read(session, real), directory);
     const wanted = await edited(edit);
     const kept = await setAclOfTree(session, real, directory, wanted);
-    await show(context, session, file, wanted, directory);
+    // A share with modes keeps only what a mode can say.
+    const stored = await read(session, real).catch(unlessDenied);
+    await show(context, session, file, stored ?? wanted, directory);
     for (const [each, why] of kept)
       context.say(printable(`${why}, so it keeps its old permissions: ${each}`));
     return kept.size === 0 ? EXIT.ok : EXIT.degraded;

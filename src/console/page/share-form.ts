@@ -81,9 +81,16 @@ export async function askShare(share: ShareDefinition | null, changed: () => Pro
       value: () => (box.checked ? "true" : ""),
     };
   });
-  const controls = [...lists, ...switches];
+  const { newFileMode = "", ...rest } = settings;
+  const modeInput = textInput({ value: newFileMode as string, placeholder: "0644" });
+  const mode: Control = {
+    field: "newFileMode",
+    root: labelled("Mode of new files, if modes are on", modeInput),
+    value: () => modeInput.value.trim(),
+  };
+  const controls = [...lists, ...switches, mode];
   const before = controls.map((control) => control.value());
-  const othersBefore = otherSettings(settings);
+  const othersBefore = otherSettings(rest);
   const others = el(
     "textarea",
     { rows: 2, spellcheck: "false", placeholder: "leases=read" },
@@ -93,6 +100,7 @@ export async function askShare(share: ShareDefinition | null, changed: () => Pro
     ...(directory === null ? [] : [labelled("Name", name), directory.root]),
     ...lists.map(({ root }) => root),
     el("div", { class: "field switches" }, ...switches.map(({ root }) => root)),
+    mode.root,
     labelled("Other settings, a FIELD=VALUE on each line", others),
   ];
   const form = el("div", { class: "broad share-form" }, ...content);

@@ -2,6 +2,7 @@
 import { DirectoryRight, VISIBLE } from "../../acl/rights.js";
 import { checkDeletable } from "../../vfs/permissions.js";
 import { access } from "../../wire/access.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { Check } from "../api.js";
 import type { NodeCore } from "../core.js";
 import { aclsIn, aclsOn } from "../authorize.js";
@@ -19,12 +20,17 @@ export async function checkCall(core: NodeCore, caller: Caller, check: Check): P
   try {
     const wanted = { use, access: check.access, creates, replaces, allowsRoot: true } as const;
     const resolved = await resolve(core, caller, check, wanted);
-    const { vfs, share, path, stat } = resolved;
+    const { vfs, path, stat } = resolved;
+    if ((check.leadsTo ?? path) !== path)
+      throw new HoldfastError(
+        ErrorCode.ACCESS_DENIED,
+        `${check.path}: a symbolic link on its way has changed meanwhile`,
+      );
     if (stat === null || replaces) await checkNew(core, caller, resolved, check);
     if (stat === null) return;
     if (check.below !== undefined && stat.directory) await checkBelow(core, caller, resolved, check);
     if (!check.removes) return;
-    await checkRemovable(vfs, share, path, stat, stat.directory, true);
+    await checkRemovable(resolved, stat, stat.directory, true);
     await checkDeletable(vfs, path, stat);
     if (isSubtree(stat)) await checkRemovableBelow(core, caller, resolved);
   } finally {

@@ -5,7 +5,7 @@ import { v1 } from "../../wire/index.js";
 import { access } from "../../wire/access.js";
 import { Attribute } from "../../wire/attributes.js";
 import type { NodeCore } from "../core.js";
-import { permissionsOn } from "../authorize.js";
+import { modesIn, permissionsOn } from "../authorize.js";
 import type { Resolved } from "../resolution.js";
 import { resolve, resolveShare } from "../resolve.js";
 import { descriptor, fileInfo, observed } from "../files/handles.js";
@@ -28,7 +28,9 @@ import type { VfsStat } from "../../vfs/api.js";
 import { readLink } from "../../vfs/directory.js";
 import { orIfMoved } from "../files/expected.js";
 import { entryOf } from "../permissions.js";
-import { isReadOnlyFor, withinModes } from "./modes.js";
+import { checkStillRemovable, isKeptByReadOnly, isReadOnlyFor, shownPath, withinModes } from "./modes.js";
+import { unchangedLabels } from "./posix-change.js";
+import { protectCopy } from "./set-mode.js";
 
 /** Size, times and attributes of what a handle has open, or of a path. */
 export async function statCall(core: NodeCore, call: Call, request: v1.IStatRequest): Promise<Reply> {
@@ -43,7 +45,7 @@ export async function statCall(core: NodeCore, call: Call, request: v1.IStatRequ
       if (bare?.posix) return { stat: { info: fileInfo(handle.path, bare) } };
       if (parts & Part.SACL) needAccess(handle, "readAuditList");
       const { path, stat } = await mustLocate(core, handle);
-      const info = fileInfo(path, stat);
+      const info = fileInfo(await shownPath(core, call, handle, path), stat);
       info.deletePending = await isDeletePending(core, handle);
       const { share, vfs } = handle;
       const reply: v1.IStatReply = { info };
@@ -73,6 +75,9 @@ async function statByPath(core: NodeCore, call: Call, request: v1.IStatRequest):
   const reply: v1.IStatReply = { info: fileInfo(resolved.link ?? resolved.path, stat) };
   if (resolved.link !== undefined) reply.info = { ...reply.info, link: true, realPath: resolved.path };
   if (request.descriptor) reply.descriptor = await descriptorFor(core, call, resolved, stat.directory);
+  const inode =
+    request.descriptor && (await modesIn(resolved.permissions)?.inodeOf(entryOf(resolved.path, stat)));
+  if (inode) reply.posix = { mode: inode.mode, uid: inode.uid, gid: inode.gid };
   if (request.maximalAccess) reply.maximalAccess = await maximalAccess(core, call, resolved, stat);
   const { share, vfs, path } = resolved;
   if (stat.posix?.symlink && request.linkTarget) reply.linkTarget = await linkTarget(resolved, stat);
@@ -149,7 +154,7 @@ export function missing(path: string): never {
 /** Sets delete pending, the end of the file, attributes or the modification time. */
 export function setInfoCall(core: NodeCore, call: Call, request: v1.ISetInfoRequest): Promise<Reply> {
   const handle = handleOf(call.session, request.handle);
-  const { deleteOnClose, endOfFile, security, sparse, allocation } = request;
+  const { deleteOnClose, endOfFile, security, sparse, allocation, copyOf: source } = request;
   const as = (name: HandleCall, set: () => Promise<Reply>) => onHandle(core, call, handle, name, set);
   if (typeof deleteOnClose === "boolean")
     return as("setDeletePending", () => setDisposition(core, call, handle, deleteOnClose));
@@ -158,6 +163,7 @@ export function setInfoCall(core: NodeCore, call: Call, request: v1.ISetInfoRequ
   if (allocation !== null && allocation !== undefined)
     return as("allocate", () => allocate(core, call, handle, position(allocation, "allocation")));
   if (security) return as("setSecurity", () => setSecurity(core, call, handle, security));
+  if (source) return as("write", () => protectCopy(core, call, handle, source));
   if (typeof sparse === "boolean") return as("setSparse", () => setSparse(core, call, handle, sparse));
   return as("setAttributes", () => setAttributes(core, call, handle, request));
 }
@@ -169,8 +175,8 @@ async function setDisposition(
   pending: boolean,
 ): Promise<Reply> {
   const revision = core.revision;
-  const stat = (await statOfHandle(core, handle))?.stat ?? null;
-  if (pending && stat !== null) await atPath(core, handle, (path) => checkDeletable(handle.vfs, path, stat));
+  let stat = (await statOfHandle(core, handle))?.stat ?? null;
+  if (pending && stat !== null) stat = await checkMayDelete(core, call, handle, stat);
   const isEmpty = async () => !stat?.directory || !(await hasEntries(core, handle));
   const target = { fence: call.session.fence(), handleId: handle.record.id ?? null };
   const command = copyOf(target, {
@@ -190,6 +196,22 @@ async function setDisposition(
   // A file was made in it since it was listed. The delete would fail at the close, of which no client hears.
   await core.execute({ setDisposition: { ...target, delete: false } }, call.deadlineMs);
   throw new HoldfastError(ErrorCode.DIRECTORY_NOT_EMPTY, `${handle.share}:${handle.path} is not empty`);
+}
+
+/** Returns the stat by which the state is to judge the delete. */
+async function checkMayDelete(
+  core: NodeCore,
+  call: Call,
+  handle: OpenHandle,
+  stat: VfsStat,
+): Promise<VfsStat> {
+  await checkStillRemovable(core, call, handle);
+  return atPath(core, handle, async (path) => {
+    await checkDeletable(handle.vfs, path, stat);
+    if (!stat.readOnly || core.aclMode(handle.share) !== "modes") return stat;
+    const permissions = await permissionsOn(core, call, handle);
+    return { ...stat, readOnly: await isKeptByReadOnly({ permissions, path, stat }) };
+  });
 }
 
 async function setEnd(core: NodeCore, call: Call, handle: OpenHandle, endOfFile: number): Promise<Reply> {
@@ -263,5 +285,6 @@ async function setAttributes(
     path: handle.path,
     fileId: handle.record.fileId ?? "",
     description: v1.SetInfoRequest.encode(allowed).finish(),
+    labels: unchangedLabels(core, handle.share),
   }));
 }

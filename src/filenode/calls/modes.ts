@@ -1,37 +1,97 @@
 /** What a share's modes mean for calls, beyond the access that `resolve()` checks. */
+import { decodeDescriptor } from "../../acl/descriptor.js";
+import { NOBODY } from "../../modes/rules.js";
+import { access } from "../../wire/access.js";
 import { Attribute } from "../../wire/attributes.js";
 import type { VfsStat } from "../../vfs/api.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
-import { fileOfStream } from "../../wire/paths.js";
+import { fileOfStream, isRemoved } from "../../wire/paths.js";
 import type { NodeCore } from "../core.js";
-import { mustLocate } from "../files/locate.js";
+import { atPath, mustLocate } from "../files/locate.js";
 import { entryOf } from "../permissions.js";
-import { modesIn, permissionsOn } from "../authorize.js";
+import { modesIn, modesOn, permissionsOn } from "../authorize.js";
 import type { Caller, Resolved } from "../resolution.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { labelsIn } from "./posix-change.js";
 
-const READ_ONLY_MODE = 0o444;
+const WRITE_BITS = 0o222;
 
 /** The fields of a request that bear on the mode of a new entry. */
-type Creating = Pick<v1.IOpenRequest, "posix" | "fileAttributes"> & { readonly permissionBits?: number };
+type Creating = Pick<v1.IOpenRequest, "posix" | "fileAttributes" | "descriptor"> &
+  Pick<v1.IPutRequest, "original"> & { readonly permissionBits?: number };
 
 /** For `EffectRecord.labels`. Null on a share without modes, and if nothing new gets the name. */
 export async function labelsFor(
+  core: NodeCore,
   { session }: Caller,
   { permissions, path, stat }: Pick<Resolved, "permissions" | "path" | "stat">,
   directory: boolean,
-  { posix, fileAttributes, permissionBits }: Creating,
+  { posix, fileAttributes, permissionBits, descriptor, original }: Creating,
 ): Promise<Uint8Array | null> {
   const modes = modesIn(permissions);
   if (modes === null || stat !== null || fileOfStream(path) !== null) return null;
+  const entry = { path, directory };
+  if (session.record.posix && posix)
+    return v1.PosixAttributes.encode(
+      await modes.labelsOfNew(entry, { ...labelsIn(posix), isMasked: true }),
+    ).finish();
+  const { mode = 0, uid = NOBODY.uid, gid = NOBODY.gid } = labelsIn(original?.posix);
+  const labels = await modes.labelsOfNew(entry, {
+    mode: permissionBits || posix?.mode || undefined,
+    isMasked: false,
+    security: descriptor?.length
+      ? { given: decodeDescriptor(descriptor), sids: core.identityOf(session).sids }
+      : undefined,
+    original: original?.posix ? { mode, uid, gid, isMoved: !!original.moved } : undefined,
+  });
   const isReadOnly = !directory && (fileAttributes ?? 0) & Attribute.READ_ONLY;
-  const asked =
-    session.record.posix && posix
-      ? { ...labelsIn(posix), isMasked: true }
-      : { mode: isReadOnly ? READ_ONLY_MODE : permissionBits || posix?.mode || undefined, isMasked: false };
-  return v1.PosixAttributes.encode(await modes.labelsOfNew({ path, directory }, asked)).finish();
+  return v1.PosixAttributes.encode(
+    isReadOnly ? { ...labels, mode: labels.mode & ~WRITE_BITS } : labels,
+  ).finish();
+}
+
+/** The read-only attribute keeps a file from being deleted, but with modes only by a user who could clear it first. */
+export async function isKeptByReadOnly(
+  file: Pick<Resolved, "permissions" | "path" | "stat">,
+): Promise<boolean> {
+  return !!file.stat?.readOnly && !(await isOfAnotherUser(file));
+}
+
+/**
+ * With modes, the right to delete or rename comes from a directory, and the file may have left that since its open. So it is checked
+ * again where the file is now. `targetPath`: where the replay of a rename finds it.
+ */
+export async function checkStillRemovable(
+  core: NodeCore,
+  caller: Caller,
+  handle: OpenHandle,
+  targetPath?: string,
+): Promise<void> {
+  if (core.aclMode(handle.share) !== "modes" || fileOfStream(handle.path) !== null) return;
+  await atPath(core, handle, async (path) => {
+    if (path === targetPath || isRemoved(path)) return;
+    const modes = modesOn(core, caller, handle.share, handle.vfs);
+    const entry = { path, directory: !!handle.record.directory };
+    if ((await modes.reaches(path)) && (await modes.rightsTo(entry)) & access.delete) return;
+    throw new HoldfastError(
+      ErrorCode.ACCESS_DENIED,
+      `/${handle.firstPath}: its present directory does not let you remove or rename it`,
+    );
+  });
+}
+
+/** The path to show for a handle whose file is at `path`. A move into a closed directory is not shown. */
+export async function shownPath(
+  core: NodeCore,
+  caller: Caller,
+  handle: OpenHandle,
+  path: string,
+): Promise<string> {
+  if (path === handle.firstPath || core.aclMode(handle.share) !== "modes" || caller.session.record.posix)
+    return path;
+  const modes = modesOn(core, caller, handle.share, handle.vfs);
+  return (await modes.reaches(fileOfStream(path) ?? path)) ? path : handle.firstPath;
 }
 
 /** The read-only attribute stands for the owner's write bit. It does not stop root, nor a POSIX session whose modes are checked. */

@@ -19,7 +19,7 @@ import { MAKES_DIRECTORY, needPuts, stagedId } from "./put.js";
 import { fileOfStream, isRemoved } from "../../wire/paths.js";
 import { atPath } from "../files/locate.js";
 import { quoted } from "../../wire/shell.js";
-import { labelsFor } from "./modes.js";
+import { checkStillRemovable, isKeptByReadOnly, labelsFor } from "./modes.js";
 
 export const DELETES: Wanted = { use: "write", access: access.delete, allowsStream: true };
 
@@ -29,16 +29,19 @@ export function renameCall(core: NodeCore, call: Call, request: v1.IRenameReques
   if (request.handle) {
     const handle = handleOf(call.session, request.handle);
     return onHandle(core, call, handle, "rename", () =>
-      effectCall(core, call, async (seenRevision) => ({
-        kind: v1.EffectKind.EFFECT_RENAME,
-        handle,
-        share: handle.share,
-        path: handle.path,
-        fileId: handle.record.fileId ?? "",
-        directory: handle.record.directory ?? false,
-        seenRevision,
-        ...(await newNameFor(core, call, handle, newName)),
-      })),
+      effectCall(core, call, async (seenRevision) => {
+        await checkStillRemovable(core, call, handle, request.targetPath ?? "");
+        return {
+          kind: v1.EffectKind.EFFECT_RENAME,
+          handle,
+          share: handle.share,
+          path: handle.path,
+          fileId: handle.record.fileId ?? "",
+          directory: handle.record.directory ?? false,
+          seenRevision,
+          ...(await newNameFor(core, call, handle, newName)),
+        };
+      }),
     );
   }
   return renameByPath(core, call, request, newName);
@@ -273,7 +276,7 @@ function checkMayGo(
   stat: VfsStat,
   directory: boolean,
 ): Promise<void> {
-  return checkRemovable(vfs, share, path, stat, directory).catch((error: unknown) => {
+  return checkRemovable({ vfs, share, path, permissions }, stat, directory).catch((error: unknown) => {
     if (permissions === null || HoldfastError.from(error).code !== ErrorCode.DIRECTORY_NOT_EMPTY) throw error;
     throw new HoldfastError(ErrorCode.DIRECTORY_NOT_EMPTY, `${path}: the directory is not empty`);
   });
@@ -284,9 +287,7 @@ const HELD_SHOWN = 3;
 
 /** `withContent`: a directory need not be empty. */
 export async function checkRemovable(
-  vfs: Vfs,
-  share: string,
-  path: string,
+  { vfs, share, path, permissions }: Place,
   stat: VfsStat,
   wantDirectory: boolean,
   withContent = false,
@@ -297,7 +298,7 @@ export async function checkRemovable(
       `${path}: it is a ${stat.directory ? "directory" : "file"}`,
     );
   // In a POSIX session the mode of a file says nothing about its name.
-  if (stat.readOnly && stat.posix === undefined)
+  if (stat.posix === undefined && (await isKeptByReadOnly({ permissions, path, stat })))
     throw new HoldfastError(ErrorCode.CANNOT_DELETE, `${path}: it is read-only`, {
       next: `holdfast files attrib --writable ${quoted(`${share}:/${path}`)}`,
     });
@@ -335,7 +336,7 @@ export async function makeDirectoryCall(
       path,
       directory: true,
       fileId: stat?.fileId ?? "",
-      descriptor: await aclsIn(permissions)?.attributeOfNew({ path, directory: true }),
+      descriptor: await aclsIn(permissions)?.attributeOfCopy({ path, directory: true }, request.original),
       ...labelsOfNew(core, call, request),
       ...(staged === null ? {} : { description: staged }),
     };
@@ -354,7 +355,7 @@ export function existing(call: Call, path: string, stat: VfsStat | null): VfsSta
 export async function byPath(
   core: NodeCore,
   call: Call,
-  request: Named & Pick<v1.IMakeDirectoryRequest, "parentLeaseKey" | "posix">,
+  request: Named & Pick<v1.IMakeDirectoryRequest, "parentLeaseKey" | "posix" | "original">,
   wanted: Wanted,
   prepare: (resolved: Resolved) => Promise<EffectRequest>,
 ): Promise<Reply> {
@@ -366,7 +367,7 @@ export async function byPath(
       ...(request.ignoreCase ? { asked: { path: resolved.asked } } : {}),
       ...(await prepare(resolved)),
       labels: wanted.creates
-        ? await labelsFor(call, resolved, wanted.creates === "directory", request)
+        ? await labelsFor(core, call, resolved, wanted.creates === "directory", request)
         : null,
       parentKey: request.parentLeaseKey ?? null,
       seenRevision,

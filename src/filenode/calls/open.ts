@@ -32,7 +32,7 @@ import { withinAcl } from "./rights.js";
 import { accessAsCreator, aclFieldsOf } from "./security.js";
 import { maximalAccess } from "./info.js";
 import { allocateNew, needSpace } from "./sparse.js";
-import { isOfAnotherUser, isReadOnlyFor, labelsFor } from "./modes.js";
+import { isKeptByReadOnly, isOfAnotherUser, isReadOnlyFor, labelsFor } from "./modes.js";
 import { Attribute } from "../../wire/attributes.js";
 
 /** One attempt at an open, once its file is known. */
@@ -70,9 +70,14 @@ export async function openCall(core: NodeCore, call: Call, asked: v1.IOpenReques
       const permitted =
         stat === null ? request : await permittedOpen(vfs, path, stat, withinAcl(request, file.rights));
       const command = openCommand(core, call, permitted, path, handleId, observed(stat, revision));
-      if (stat?.readOnly)
-        command.observed = { ...command.observed, readOnly: isReadOnlyFor(core, call, file.share, stat) };
-      if (modesIn(file.permissions)) Object.assign(command, await modeFieldsOf(call, file, request));
+      if (stat?.readOnly) {
+        const mayDelete = request.deleteOnClose && !(await isKeptByReadOnly(file));
+        command.observed = {
+          ...command.observed,
+          readOnly: !mayDelete && isReadOnlyFor(core, call, file.share, stat),
+        };
+      }
+      if (modesIn(file.permissions)) Object.assign(command, await modeFieldsOf(core, call, file, request));
       if (openOwner) command.openOwner = openOwner;
       if (request.ignoreCase && core.has("askedPaths")) command.askedPath = file.asked;
       if (request.mode && core.has("handleChanges")) command.createOptions = request.mode & OpenMode.all;
@@ -88,11 +93,16 @@ export async function openCall(core: NodeCore, call: Call, asked: v1.IOpenReques
 }
 
 /** What a share's modes add to the command. An overwrite sets the attributes of the create, and must not be a chmod for others. */
-async function modeFieldsOf(call: Call, file: Resolved, request: v1.IOpenRequest): Promise<v1.IOpenHandle> {
+async function modeFieldsOf(
+  core: NodeCore,
+  call: Call,
+  file: Resolved,
+  request: v1.IOpenRequest,
+): Promise<v1.IOpenHandle> {
   const attributes = request.fileAttributes ?? 0;
   if (attributes & Attribute.READ_ONLY && (await isOfAnotherUser(file)))
     return { fileAttributes: attributes & ~Attribute.READ_ONLY };
-  return { labels: await labelsFor(call, file, !!request.wantDirectory, request) };
+  return { labels: await labelsFor(core, call, file, !!request.wantDirectory, request) };
 }
 
 /** Returns the id for the handle. */

@@ -45,3 +45,10 @@ export function labelsOfNew(
 export function hasNoContent(path: string): HoldfastError {
   return new HoldfastError(ErrorCode.INVALID_PARAMETER, `${path}: it is a symbolic link, FIFO or socket`);
 }
+
+/** For `EffectRecord.labels` in a change of DOS attributes. They change no id, and tell the effect that the file's mode counts. */
+export function unchangedLabels(core: NodeCore, share: string): Uint8Array | null {
+  return core.aclMode(share) === "modes"
+    ? v1.PosixAttributes.encode({ uid: NO_ID, gid: NO_ID }).finish()
+    : null;
+}

@@ -4,7 +4,8 @@ import { access } from "../../wire/access.js";
 import { limits } from "../../wire/limits.js";
 import type { Vfs, VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
-import { aclsIn } from "../authorize.js";
+import { aclsIn, modesIn } from "../authorize.js";
+import type { ModePermissions } from "../modes.js";
 import type { Resolved, Wanted } from "../resolution.js";
 import { resolve, resolveShare } from "../resolve.js";
 import { digestOf } from "../effects/append.js";
@@ -37,7 +38,12 @@ export async function stageCall(core: NodeCore, call: Call, request: v1.IStageRe
     return { done: {} };
   }
   const isDirectory = !!request.files?.length || !!request.folder;
-  const { path } = await resolve(core, call, request, isDirectory ? MAKES_DIRECTORY : WRITES_CONTENT);
+  const { path, permissions } = await resolve(
+    core,
+    call,
+    request,
+    isDirectory ? MAKES_DIRECTORY : WRITES_CONTENT,
+  );
   if (isDirectory) {
     const requested = request.folder ?? {};
     checkTime(requested.modified);
@@ -49,7 +55,8 @@ export async function stageCall(core: NodeCore, call: Call, request: v1.IStageRe
     core.admitReply(call.session);
     return files.length === 0 ? { done: {} } : { write: { written: bytes } };
   }
-  if (request.copy) return copyCall(core, call, vfs, { share, path, staged }, request.copy);
+  if (request.copy)
+    return copyCall(core, call, vfs, { share, path, staged }, request.copy, modesIn(permissions));
   const data = request.data ?? new Uint8Array(0);
   const offset = position(request.offset, "offset");
   checkedLength(data.length);
@@ -68,15 +75,17 @@ async function copyCall(
   vfs: Vfs,
   to: { readonly share: string; readonly path: string; readonly staged: Uint8Array },
   from: v1.IHandleId,
+  modes: ModePermissions | null,
 ): Promise<Reply> {
   const source = handleOf(call.session, from);
   if (source.share !== to.share)
     throw new HoldfastError(ErrorCode.INVALID_PARAMETER, `${source.path} is in share ${source.share}`);
   return onHandle(core, call, source, "copy", () =>
     withoutConflict(source, 0, Number.MAX_SAFE_INTEGER, false, async () => {
-      await atPath(core, source, (path) =>
-        core.staging.copy(call.session, vfs, to, { path, fileId: source.record.fileId ?? "" }),
-      );
+      await atPath(core, source, async (path) => {
+        const mode = await modes?.modeOfStagedCopy(path, to.path);
+        await core.staging.copy(call.session, vfs, to, { path, fileId: source.record.fileId ?? "" }, mode);
+      });
       return { done: {} };
     }),
   );
@@ -115,11 +124,13 @@ export async function putCall(core: NodeCore, call: Call, request: v1.IPutReques
   const handle = request.handle ? handleAt(call, first, request.handle) : undefined;
   const own = { context: null, parentLeaseKey: null, content: null, handle: null, insteadOf: null };
   const time = (await isOfAnotherUser(first)) ? { modifiedMs: 0, beforeEpochMs: 0, modifiedTicks: 0 } : {};
+  // The effect gets the permissions in fields of its own.
+  const original = request.original?.moved ? { moved: true } : null;
   const requested: Omit<EffectRequest, "path"> = {
     kind: v1.EffectKind.EFFECT_PUT,
     share,
     length,
-    description: v1.PutRequest.encode({ ...request, ...own, ...time }).finish(),
+    description: v1.PutRequest.encode({ ...request, ...own, ...time, original }).finish(),
     parentKey: request.parentLeaseKey ?? null,
     ...(request.ignoreCase ? { asked: { path: asked } } : {}),
     ...(handle === undefined ? {} : { handle }),
@@ -130,9 +141,13 @@ export async function putCall(core: NodeCore, call: Call, request: v1.IPutReques
     const { vfs, path, stat, seenRevision, permissions } = tries++ === 0 ? first : await resolveNow();
     checkReplaceable(path, stat, request);
     if (stat === null) {
-      const descriptor = await aclsIn(permissions)?.attributeOfNew({ path, directory: false });
-      const labels = await labelsFor(call, { permissions, path, stat }, false, {
+      const descriptor = await aclsIn(permissions)?.attributeOfCopy(
+        { path, directory: false },
+        request.original,
+      );
+      const labels = await labelsFor(core, call, { permissions, path, stat }, false, {
         permissionBits: request.mode ?? 0,
+        original: request.original ?? null,
       });
       return effectOnce(core, call, { ...requested, vfs, path, seenRevision, descriptor, labels });
     }

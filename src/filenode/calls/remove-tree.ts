@@ -31,7 +31,7 @@ export async function removeTreeCall(core: NodeCore, call: Call, request: v1.IRe
     const { vfs, share, path, stat } = resolved;
     const there = existing(call, path, stat);
     if (there !== null) {
-      await checkRemovable(vfs, share, path, there, true, true);
+      await checkRemovable(resolved, there, true, true);
       const below: string[] = [];
       directories.set(path, there.fileId);
       const onEntry = (inside: string, { directory, fileId }: VfsStat) => {
@@ -95,7 +95,7 @@ export function checkRemovableBelow(
         rights & DirectoryRight.deleteChild || (await rightsTo(inside, stat.directory)) & access.delete;
       if (!mayList || !mayDelete) throw denied();
       await (isChangeable ??= checkChangeable(vfs, path, directory));
-      await checkRemovable(vfs, share, inside, stat, stat.directory, true);
+      await checkRemovable({ vfs, share, path: inside, permissions }, stat, stat.directory, true);
       if (guardsFiles(directory)) await checkDeletable(vfs, inside, (await vfs.stat(inside)) ?? stat);
       onEntry?.(inside, stat);
       if (isSubtree(stat)) await walk(inside);

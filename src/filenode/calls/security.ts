@@ -14,7 +14,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import type { NodeCore } from "../core.js";
-import { aclsIn, aclsOn, permissionsOn } from "../authorize.js";
+import { aclsIn, aclsOn, modesIn, permissionsOn } from "../authorize.js";
 import type { Resolved } from "../resolution.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, needFeature, type Reply } from "./call.js";
@@ -23,6 +23,7 @@ import { fileOfStream } from "../../wire/paths.js";
 import { atPath } from "../files/locate.js";
 import { needAccess } from "./handle-access.js";
 import { sameBytes } from "../../wire/same-bytes.js";
+import { setModeByDescriptor } from "./set-mode.js";
 
 /** The descriptor in force, as clients get it. */
 export async function descriptorFor(
@@ -65,7 +66,7 @@ export async function setSecurity(
   handle: OpenHandle,
   change: v1.ISecurityChange,
 ): Promise<Reply> {
-  aclsOn(core, call, handle);
+  const hasModes = modesIn(await permissionsOn(core, call, handle)) !== null;
   if (fileOfStream(handle.path) !== null)
     throw new HoldfastError(ErrorCode.NOT_SUPPORTED, `${handle.path}: a stream has the ACL of its file`, {
       next: "change that",
@@ -82,6 +83,20 @@ export async function setSecurity(
   if (parts & (Part.SACL | Part.SCOPE)) needAccess(handle, "setAuditList");
   if (parts & SACL_PARTS) needFeature(core, "auditLists", "audit lists and labels");
   if (parts === 0) return { done: {} };
+  if (hasModes) {
+    if ((parts & ACCESS_PARTS) === 0)
+      throw new HoldfastError(
+        ErrorCode.NOT_SUPPORTED,
+        `share ${handle.share} has modes, and keeps no audit lists or labels`,
+      );
+    return setModeByDescriptor(
+      core,
+      call,
+      handle,
+      change,
+      selectParts({ ...given, dacl: given.dacl ?? null }, parts),
+    );
+  }
   const check = async (path: string) => {
     const entry = { path, directory: handle.record.directory ?? false };
     const permissions = aclsOn(core, call, handle);

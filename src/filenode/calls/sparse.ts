@@ -15,6 +15,7 @@ import { asWrite } from "./io.js";
 import { locate } from "../files/locate.js";
 import type { Resolved } from "../resolution.js";
 import { replacesContent } from "./open-request.js";
+import { unchangedLabels } from "./posix-change.js";
 
 /** Sets or clears the sparse attribute. It allocates and frees nothing. */
 export async function setSparse(
@@ -32,6 +33,7 @@ export async function setSparse(
     path: handle.path,
     fileId: handle.record.fileId ?? "",
     attributes: Attribute.SPARSE_FILE,
+    labels: unchangedLabels(core, handle.share),
     description: v1.SetInfoRequest.encode({ sparse }).finish(),
   }));
 }

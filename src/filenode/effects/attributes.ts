@@ -50,7 +50,7 @@ export async function setAttributes(vfs: Vfs, effect: Effect): Promise<EffectOut
   const change = v1.SetInfoRequest.decode(effect.description);
   const wanted = change.security
     ? { descriptor: await changedDescriptor(vfs, effect, change.security) }
-    : wantedOf(change, stat);
+    : keepingMode(effect, wantedOf(change, stat), stat);
   try {
     await vfs.setAttributes(effect.path, wanted);
   } catch (error) {
@@ -60,6 +60,13 @@ export async function setAttributes(vfs: Vfs, effect: Effect): Promise<EffectOut
   }
   crashPoint("attributes.set");
   return { fileId: stat.fileId, size: stat.size, directory: stat.directory };
+}
+
+/** On a share with modes, a file is read-only by its DOS attributes alone. So a change of those must not drop that one. */
+function keepingMode({ labels }: Effect, wanted: VfsAttributes, stat: VfsStat): VfsAttributes {
+  const { readOnly = stat.readOnly, ...rest } = wanted;
+  if (labels.length === 0 || stat.directory || !readOnly || wanted.marks === undefined) return wanted;
+  return { ...rest, marks: wanted.marks | Attribute.READ_ONLY };
 }
 
 function wantedOf(change: v1.SetInfoRequest, { directory, marks = 0 }: VfsStat): VfsAttributes {

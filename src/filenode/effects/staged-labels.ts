@@ -4,6 +4,7 @@
  */
 import type { Vfs } from "../../vfs/api.js";
 import { expectIdentity } from "../../vfs/names.js";
+import { v1 } from "../../wire/index.js";
 import { labelsOf } from "./attributes.js";
 import type { Effect } from "./outcome.js";
 
@@ -20,6 +21,8 @@ export async function labelStaged(vfs: Vfs, own: string, effect: Effect): Promis
     vfs.setAttributes(path, { ...rest, labels: { ...labels, mode } });
   const stored = await expectIdentity(vfs, own);
   const most = labels?.mode ?? OWNER;
+  // A file that is moved keeps its mode, whatever the node's umask has made of the staged content.
+  if (!stored.directory && v1.PutRequest.decode(effect.description).original?.moved) return label(own, most);
   const labelFile = async (path: string) =>
     label(path, (await expectIdentity(vfs, path)).mode & (most | OWNER));
   if (stored.directory)

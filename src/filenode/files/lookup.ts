@@ -47,12 +47,15 @@ export function findingExactly(vfs: Vfs, options?: StatOptions): Find {
 export interface Followed extends Found {
   /** The path of the symbolic link that the caller named, if this is what it leads to. */
   readonly link?: string | undefined;
+  /** The uids that own the links that were followed. */
+  readonly linkOwners?: readonly number[];
 }
 
 /** Replaces symbolic links with their targets; one at the end of the path only if `followsLast`. */
 export async function followLinks(find: Find, asked: string, followsLast: boolean): Promise<Followed> {
   let path = asked;
   let link: string | undefined;
+  const linkOwners: number[] = [];
   for (let links = 0; links <= LINKS_MAX; links++) {
     let found: Found;
     try {
@@ -61,27 +64,35 @@ export async function followLinks(find: Find, asked: string, followsLast: boolea
       const isDenied = error instanceof HoldfastError && error.code === ErrorCode.ACCESS_DENIED;
       const further = isDenied ? await pastFirstLink(find, path) : null;
       if (further === null) throw error;
-      path = further;
+      path = further.path;
+      linkOwners.push(...further.owners);
       continue;
     }
     const leadsTo = found.stat?.link;
-    if (leadsTo === undefined || (leadsTo !== null && !followsLast)) return { ...found, link };
+    if (leadsTo === undefined || (leadsTo !== null && !followsLast)) return { ...found, link, linkOwners };
     found.parent.close();
-    if (leadsTo === null) throw notFollowed(asked, "leads out of the share, or to nothing");
+    if (leadsTo === null)
+      throw notFollowed(asked, "leads out of the share, or to nothing that may be reached through it");
     link ??= found.path;
     path = leadsTo.target;
+    linkOwners.push(...(leadsTo.owners ?? []));
   }
   throw notFollowed(asked, `leads through more than ${LINKS_MAX} others`);
 }
 
 /** Null if no directory on the way is a link that may be followed. */
-async function pastFirstLink(find: Find, path: string): Promise<string | null> {
+async function pastFirstLink(
+  find: Find,
+  path: string,
+): Promise<{ path: string; owners: readonly number[] } | null> {
   const components = path.split("/");
   for (let count = 1; count < components.length; count++) {
     const { stat, parent } = await find(components.slice(0, count).join("/"));
     parent.close();
     if (stat?.link === null) return null;
-    if (stat?.link) return [stat.link.target, ...components.slice(count)].filter(Boolean).join("/");
+    if (!stat?.link) continue;
+    const { target, owners = [] } = stat.link;
+    return { path: [target, ...components.slice(count)].filter(Boolean).join("/"), owners };
   }
   return null;
 }

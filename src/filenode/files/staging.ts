@@ -73,6 +73,7 @@ export class Staging {
     vfs: Vfs,
     { share, path, staged }: Destination,
     from: { readonly path: string; readonly fileId: string },
+    mode?: number,
   ): Promise<void> {
     const name = stagedName(session.id, staged);
     const made = birthplace(path, name);
@@ -82,7 +83,7 @@ export class Staging {
     await removeTemporary(vfs, made);
     // The group and the access list are those of its new directory.
     await vfs.copy(from.path, made, from.fileId);
-    await vfs.setAttributes(made, { readOnly: false });
+    await vfs.setAttributes(made, { readOnly: false, ...(mode !== undefined && { mode }) });
     try {
       await this.inWorkspace(session, vfs, { share, path, staged }, (there) => there.rename(made, name));
     } catch (error) {

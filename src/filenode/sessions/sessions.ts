@@ -64,6 +64,8 @@ export interface Seen {
 /** A handle that this node serves. What must survive is in `record`, which is the state's; the rest is this owner's. */
 export class OpenHandle {
   readonly key: string;
+  /** The path that its file had when the handle came to this node. */
+  readonly firstPath: string;
   /** First use is recorded once; later ones wait for the same result (semantics.md A4). */
   use: Promise<void> | null = null;
   /** The descriptor, opened at the first I/O. */
@@ -94,6 +96,7 @@ export class OpenHandle {
     readonly openFile: OpenFile<OpenHandle>,
   ) {
     this.key = idKey(record.id);
+    this.firstPath = this.path;
     this.writeThrough = record.kind !== v1.HandleKind.PLAIN || asksWriteThrough(record.createOptions);
     this.sequence = new ChannelSequence(record.channelSequence ?? 0);
   }

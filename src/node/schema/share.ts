@@ -3,6 +3,9 @@ import { limits } from "../../wire/limits.js";
 import { network, principalEntry } from "./fields.js";
 import { exportsSchema } from "./nfs.js";
 
+const NEW_FILE_MODE =
+  "must be a mode such as 0600 or 0664: 6 for the owner, then 0, 4 or 6 for the group and for others";
+
 /** MS-FSCC 2.1.6. The limit counts UTF-16 code units. */
 const NAME_LENGTH_MAX = 80;
 const ILLEGAL = /["\\/[\]:|<>+=;,*?\p{Cc}\p{Surrogate}]/u;
@@ -60,6 +63,16 @@ export const shareSchema = z.strictObject({
     .optional()
     .describe(
       "Enforces each file's owner, group and mode as Linux does, for all protocols within `users` and `writers`. Not with `acls`. Needs extended attributes. Set it alike on all nodes.",
+    ),
+  newFileMode: z
+    .preprocess(
+      // YAML reads 0660 as the decimal number 660.
+      (value) => (/^\d{3}$/.test(String(value)) ? `0${String(value)}` : value),
+      z.string(NEW_FILE_MODE).regex(/^06[046][046]$/, NEW_FILE_MODE),
+    )
+    .optional()
+    .describe(
+      "With `modes`: the [mode of new files](../operating/permissions.md#the-mode-of-new-files) over SMB, WebDAV and gRPC, such as `0600` or `0660`. Default: `0644`, and `0664` in a setgid directory.",
     ),
   accessBasedEnumeration: z
     .boolean()
@@ -175,6 +188,7 @@ export const TAKES_EFFECT: Readonly<Record<ShareField, keyof typeof EFFECTS>> = 
   acceptOverlap: "restart",
   acls: "restart",
   modes: "restart",
+  newFileMode: "restart",
   accessBasedEnumeration: "restart",
   acceptSambaAcls: "restart",
   users: "reload",

@@ -112,6 +112,10 @@ export function aclModeOf(share: Share | undefined): AclMode {
   return share.accessBasedEnumeration ? "access-based" : "on";
 }
 
+export function newFileModeOf(share: Share | undefined): number | undefined {
+  return share?.newFileMode === undefined ? undefined : Number.parseInt(share.newFileMode, 8);
+}
+
 /** Tells whether two nodes would judge alike; empty where everybody may do everything. */
 export function rightsDigest(shares: readonly Share[]): string {
   if (
@@ -128,6 +132,7 @@ export function rightsDigest(shares: readonly Share[]): string {
       sorted(share.writers),
       ...(share.acls ? [aclModeOf(share)] : []),
       ...(share.modes ? ["modes"] : []),
+      ...(share.newFileMode ? [share.newFileMode] : []),
       ...(hasExposure(share) ? [[sorted(share.networks), !!share.encrypt, !!share.hidden]] : []),
       // In their order: the first that matches counts.
       ...(share.nfs ?? []).map(withoutDefaults),

@@ -102,6 +102,8 @@ class SharesAdmin {
     const usesModes = share?.modes !== undefined || share?.nfs?.some((each) => "secure" in each);
     if (usesModes && !supports(replica.state.cluster(), "modes"))
       throw notNow(`share ${name}: some nodes are too old for modes and secure exports`, "holdfast upgrade");
+    if (share?.newFileMode !== undefined && !supports(replica.state.cluster(), "newFileModes"))
+      throw notNow(`share ${name}: some nodes are too old for the setting newFileMode`, "holdfast upgrade");
     const warnings =
       share === undefined
         ? []

@@ -82,9 +82,10 @@ function warningsOf(written: Share, inForce: Share | undefined, definition: stri
 
 /** Settings that count only together with another. */
 export function idleShareSettings(shares: readonly Share[]): string[] {
-  return shares.flatMap(({ name, acls, accessBasedEnumeration }) =>
-    accessBasedEnumeration && !acls
+  return shares.flatMap(({ name, acls, accessBasedEnumeration, modes, newFileMode }) => [
+    ...(accessBasedEnumeration && !acls
       ? [`share ${name}: accessBasedEnumeration has no effect without acls`]
-      : [],
-  );
+      : []),
+    ...(newFileMode && !modes ? [`share ${name}: newFileMode has no effect without modes`] : []),
+  ]);
 }

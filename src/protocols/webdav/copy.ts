@@ -8,6 +8,7 @@ import { DavError } from "./errors.js";
 import type { Exchange } from "./exchange.js";
 import type { Info } from "./files.js";
 import type { Failure } from "./multistatus.js";
+import { movesPermissions, originalOf } from "./original.js";
 import { childOf, type Place } from "./places.js";
 import { inBatches, type Listed, removeListed, statusOfMember } from "./tree.js";
 import { Upload } from "./upload.js";
@@ -59,8 +60,10 @@ class CopyWalk {
   private async copyOne({ from, info, to, there }: Copy): Promise<void> {
     const { exchange } = this;
     const mode = modeOfCopy(exchange, info, to);
-    if (info.directory)
-      await exchange.files.change({ makeDirectory: { ...to, ...(mode && { posix: { mode } }) } });
+    if (info.directory) {
+      const original = await originalOf(exchange, from, info, to);
+      await exchange.files.change({ makeDirectory: { ...to, ...(mode && { posix: { mode } }), original } });
+    }
     const copied = info.directory ? info : await copyFile(exchange, from, to, there);
     this.sources.push({ place: from, info: copied });
     if (there === null) this.created.push({ place: to, info, isCopy: true });
@@ -121,7 +124,7 @@ class CopyWalk {
   }
 }
 
-/** Where modes protect files, a copy is as private as its original. Zero: it has the mode of any new file. */
+/** Where modes protect files, a copy has no bit that its original lacks on the storage. Zero: it has the mode of any new file. */
 function modeOfCopy({ server }: Exchange, original: Info, to: Place): number {
   return server.node.aclMode(to.share) === "modes" ? (original.mode ?? 0) & 0o777 : 0;
 }
@@ -140,7 +143,12 @@ async function copyFile(exchange: Exchange, from: Place, to: Place, there: Info 
       const version = again ? await versionToSend(exchange, source) : null;
       await (version === null ? upload.copy(source, from) : upload.take(readerOf(source).range(version)));
       copied = (version ?? source).info;
-      await upload.finish(there, modifiedOf(copied), modeOfCopy(exchange, copied, to));
+      await upload.finish(there, modifiedOf(copied), {
+        mode: modeOfCopy(exchange, copied, to),
+        original: await originalOf(exchange, from, copied, to),
+        // A file that another user has put there meanwhile would keep its own permissions.
+        ...(movesPermissions(exchange, from, to) && { onlyNew: true }),
+      });
     } catch (error) {
       upload.discard();
       throw error;

@@ -6,6 +6,7 @@ import { access } from "../../wire/access.js";
 import { HoldfastError } from "../../wire/errors.js";
 import type { Exchange } from "./exchange.js";
 import type { Info } from "./files.js";
+import { movesPermissions } from "./original.js";
 import type { Place } from "./places.js";
 import type { DeadProperty, Kept } from "./property-store.js";
 import { sidsOf } from "../../modes/access-mask.js";
@@ -60,8 +61,11 @@ export async function keepProperties(
   const { files, server } = exchange;
   let setOn: Kept["setOn"];
   if (kept.properties.length > 0 && exchange.hasAcls(place)) {
-    const [info, descriptor] = await Promise.all([files.stat(place), files.descriptor(place)]);
-    setOn = { fileId: info?.fileId ?? "", descriptor: Buffer.from(descriptor ?? []).toString("base64") };
+    const [info, seen] = await Promise.all([files.stat(place), files.permissions(place)]);
+    setOn = {
+      fileId: info?.fileId ?? "",
+      descriptor: Buffer.from(seen?.descriptor ?? []).toString("base64"),
+    };
   }
   await server.properties.write(place, directory, { ...kept, setOn });
 }
@@ -75,6 +79,8 @@ export async function copyProperties(exchange: Exchange, from: Place, info: Info
     (await exchange.server.properties.read(to, directory)).properties.length === 0
   )
     return;
-  if (exchange.hasAcls(to) && !(await exchange.files.aclGrants(to, access.writeEa))) return;
+  // A moved file is new, although the permissions that it has brought may not let the user write it.
+  const isChecked = exchange.hasAcls(to) && !movesPermissions(exchange, from, to);
+  if (isChecked && !(await exchange.files.aclGrants(to, access.writeEa))) return;
   await keepProperties(exchange, to, directory, { properties });
 }

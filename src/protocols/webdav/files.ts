@@ -100,10 +100,10 @@ export class Files {
     return this.repeated(({ channel }) => channel.check(check, this.trail));
   }
 
-  /** Its self-relative security descriptor. Null: the user may not read that. */
-  async descriptor({ share, path }: Place): Promise<Uint8Array | null> {
+  /** A stat with the security descriptor, and the mode if there is one. Null: the user may not read those. */
+  async permissions({ share, path }: Place): Promise<v1.IStatReply | null> {
     try {
-      return (await this.read({ stat: { share, path, descriptor: true } })).stat?.descriptor ?? null;
+      return (await this.read({ stat: { share, path, descriptor: true } })).stat ?? null;
     } catch (error) {
       if (isDenied(error)) return null;
       throw error;

@@ -34,7 +34,15 @@ export async function lock(exchange: Exchange): Promise<void> {
   const below = deep ? "all" : undefined;
   await exchange.admit(
     info,
-    [{ ...place, access: access.readData | access.writeData, below, creates: "file" }],
+    [
+      {
+        ...found.place,
+        leadsTo: place.path,
+        access: access.readData | access.writeData,
+        below,
+        creates: "file",
+      },
+    ],
     info === null ? [{ place, name: true }] : [],
   );
   const directory = info?.directory ?? false;

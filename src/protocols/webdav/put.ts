@@ -27,7 +27,13 @@ export async function put(exchange: Exchange): Promise<void> {
     // A part is written through a handle, also to a file that is created for it.
     const wanted = access.writeData | (range === undefined ? 0 : access.readData);
     const accessToNew = range === undefined ? 0 : wanted;
-    const check = { ...place, access: wanted, creates: "file", accessToNew } as const;
+    const check = {
+      ...found.place,
+      leadsTo: place.path,
+      access: wanted,
+      creates: "file",
+      accessToNew,
+    } as const;
     await exchange.admit(info, [check], [{ place, name: info === null }]);
   } catch (error) {
     if (error instanceof DavError && error.status === 412 && info !== null && range === undefined)

@@ -10,6 +10,7 @@ import { DavError, NoResponse } from "./errors.js";
 import type { Exchange } from "./exchange.js";
 import type { Info } from "./files.js";
 import { type Failure, failuresXml } from "./multistatus.js";
+import { movesPermissions } from "./original.js";
 import { childOf, isBelow, nameOf, parentOf, type Place, samePlace } from "./places.js";
 import {
   checkUnused,
@@ -26,7 +27,7 @@ interface Transfer extends Copy {
   /** `from` and `to` as the lock table has them. */
   readonly fromEntry: Place;
   readonly toEntry: Place;
-  /** What is replaced, unless both are files: that takes one step. */
+  /** What is replaced, unless that takes one step, as it mostly does if both are files. */
   readonly displaced: Info | null;
 }
 
@@ -37,7 +38,7 @@ export async function copyOrMove(exchange: Exchange): Promise<void> {
   const renames = move && from.share === to.share;
   const written =
     renames || displaced !== null ? toEntry : await exchange.targetOf({ place: to, info: there });
-  await exchange.admit(info, renames ? checksOfRename(transfer) : checksOfCopy(transfer, move), [
+  await exchange.admit(info, renames ? checksOfRename(transfer) : checksOfCopy(transfer, move, written), [
     ...(move ? [{ place: fromEntry, name: true, below: true }] : []),
     { place: written, name: there === null, below: there?.directory ?? false },
   ]);
@@ -77,7 +78,9 @@ async function transferOf(exchange: Exchange, move: boolean): Promise<Transfer> 
     throw new DavError(409, "through a symbolic link, source and destination contain one another");
   await files.checkParent(to);
   if (there !== null && overwrite === "F") throw new DavError(412, "the destination already exists");
-  const displaced = info.directory || there?.directory ? there : null;
+  // New content for the file that is there would have that file's permissions.
+  const needsNewFile = from.share !== to.share && movesPermissions(exchange, from, to);
+  const displaced = info.directory || there?.directory || needsNewFile ? there : null;
   return { from, info, to, there, depth, fromEntry, toEntry, displaced };
 }
 
@@ -89,7 +92,11 @@ function checksOfRename({ from, info, to, displaced }: Transfer): Check[] {
   ];
 }
 
-function checksOfCopy({ from, info, to, depth, displaced }: Transfer, move: boolean): Check[] {
+function checksOfCopy(
+  { from, info, to, depth, displaced }: Transfer,
+  move: boolean,
+  written?: Place,
+): Check[] {
   const replaces = displaced !== null;
   // A copy that destroys nothing takes what it can get (RFC 4918, 9.8.3).
   const below = move ? "all" : replaces && depth > 0 ? "listed" : undefined;
@@ -97,6 +104,7 @@ function checksOfCopy({ from, info, to, depth, displaced }: Transfer, move: bool
     { ...from, access: access.readData, below },
     {
       ...to,
+      leadsTo: written?.path,
       access: replaces ? access.delete : access.writeData,
       creates: info.directory ? "directory" : "file",
       replaces,
@@ -125,13 +133,22 @@ async function moveTo(exchange: Exchange, transfer: Transfer): Promise<readonly 
   }
   const ending = isApart ? (displaced === null ? [] : [toEntry]) : [fromEntry, toEntry];
   return withoutLocks(exchange, ending, async () => {
+    const failures: Failure[] = [];
     const { aside, result: copied } = await inPlaceOf(exchange, transfer, async (rest) => {
-      if (!isApart && (await renamed(exchange, rest))) return null;
-      if (!isApart) await exchange.check(...checksOfCopy({ ...transfer, displaced: null }, true));
-      return copyWhole(exchange, rest);
+      if (isApart) return copyWhole(exchange, rest);
+      if (await renamed(exchange, rest)) return null;
+      const byCopy = {
+        ...transfer,
+        ...rest,
+        displaced: movesPermissions(exchange, from, to) ? rest.there : null,
+      };
+      await exchange.check(...checksOfCopy(byCopy, true));
+      const replaced = await inPlaceOf(exchange, byCopy, (copy) => copyWhole(exchange, copy));
+      failures.push(...(await removeAside(exchange, byCopy, replaced.aside)));
+      return replaced.result;
     });
     if (copied === null) await exchange.server.properties.move(from, to);
-    const failures = await removeAside(exchange, transfer, aside);
+    failures.push(...(await removeAside(exchange, transfer, aside)));
     return copied === null ? failures : [...failures, ...(await removeCopied(exchange, transfer, copied))];
   });
 }

@@ -95,13 +95,13 @@ export class Upload {
   }
 
   /** Puts it in the place of `before`. */
-  finish(before: Info | null, modifiedMs = this.modifiedMs, mode = 0): Promise<void> {
+  finish(before: Info | null, modifiedMs = this.modifiedMs, fields: v1.IPutRequest = {}): Promise<void> {
     const isConditional = this.exchange.method === "PUT" && this.exchange.header("if-match") !== undefined;
     return this.put(modifiedMs, {
-      ...(mode && { mode }),
       onlyNew: before === null && !this.exchange.overwrites,
       // What the client expects there was judged before its content came.
       insteadOf: isConditional ? (before?.fileId ?? "") : "",
+      ...fields,
     });
   }
 

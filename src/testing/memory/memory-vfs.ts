@@ -17,6 +17,7 @@ import { page } from "../../vfs/sorted-parts.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { isBelow } from "../../wire/paths.js";
 import { type MemoryInode, type MemoryShare, namesOf } from "./memory-share.js";
+import { Attribute } from "../../wire/attributes.js";
 
 /** What an operation of the share is called when a fault is chosen for it. */
 export type MemoryOperation =
@@ -164,6 +165,10 @@ export class MemoryVfs implements Vfs {
       if (attributes.readOnly !== undefined) inode.readOnly = attributes.readOnly;
       if (attributes.descriptor !== undefined) inode.descriptor = attributes.descriptor.slice();
       if (attributes.marks !== undefined) inode.marks = attributes.marks;
+      if (inode.names === null && inode.marks & Attribute.READ_ONLY) {
+        inode.readOnly = true;
+        inode.marks &= ~Attribute.READ_ONLY;
+      }
       if (attributes.archived !== undefined || attributes.modifiedMs !== undefined)
         inode.archived = attributes.archived ?? false;
       if (attributes.createdMs !== undefined) {

@@ -37,6 +37,9 @@ describe("a share that gets modes while its node runs", () => {
     await changeAnna({ action: "add-group", group: "staff" });
     await changeAnna({ action: "set-gid", group: "staff", gid: 3000 });
     assert.equal(await put("b"), 201);
+    await node.change("set", "home", settingsFrom({ set: ["newFileMode=0600"] }));
+    assert.equal(await put("c"), 201);
+    assert.equal((await nfs.on(await nfs.lookUp("anna/c"), ops.getattr)).mode, 0o600);
 
     await until("status warns of the open directory", WITHIN_MS, async () =>
       /share home has modes, but its directory has mode/.test((await node.state()).warnings?.join() ?? ""),

@@ -68,6 +68,15 @@ describe("a change of a share while members of an older release run", () => {
     }
   });
 
+  it("stores no mode for new files", async () => {
+    const settings = { modes: true, newFileMode: "0600" };
+    assert.match(await set(11, {}, settings), /too old for the setting newFileMode/);
+    for (const newFileMode of ["0600", "660", 640])
+      assert.equal(await set(12, {}, { ...settings, newFileMode }), "");
+    for (const newFileMode of ["077", "0755", 0o660, true])
+      assert.match(await set(12, {}, { ...settings, newFileMode }), /newFileMode.* a mode such as 0600/);
+  });
+
   it("stores no read-only export, which they would not serve", async () => {
     const settings = { nfs: [{ from: "192.0.2.0/24", as: "anonymous", readOnly: true }] };
     assert.match(await set(10, {}, settings), /too old for read-only exports/);

@@ -234,7 +234,7 @@ function attributeInformation(request: Request): Buffer {
     FileSystemAttributes:
       FILE_SYSTEM_ATTRIBUTES |
       (streams ? FILE_NAMED_STREAMS : 0) |
-      (["off", "modes"].includes(aclModeOf(request)) ? 0 : FILE_PERSISTENT_ACLS),
+      (aclModeOf(request) === "off" ? 0 : FILE_PERSISTENT_ACLS),
     MaximumComponentNameLength: 255,
     FileSystemNameLength: name.length,
   });

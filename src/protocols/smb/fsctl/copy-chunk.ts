@@ -2,6 +2,7 @@ import { fromBigInt } from "../../../wire/index.js";
 import { limits } from "../../../wire/limits.js";
 import type { Open } from "../model.js";
 import type { Request } from "../request.js";
+import { aclModeOf } from "../security.js";
 import { FILE_READ_DATA } from "../wire/create.js";
 import { SmbError, statusOf } from "../wire/errors.js";
 import {
@@ -56,6 +57,8 @@ export function copyChunk(targetAccess: number) {
         TotalBytesWritten: BYTES_MAX,
       });
     }
+    if (aclModeOf(request) === "modes")
+      await request.call({ setInfo: { handle: target.handle, copyOf: source.handle } }, { once: true });
     const progress = { ChunksWritten: 0, TotalBytesWritten: 0 };
     try {
       await request.changeData(target, async () => {
