@@ -4,6 +4,20 @@ evaluation_interval: 15s
 tests:
   - interval: 1m
     input_series:
+      - { series: 'holdfast_peer_lag_seconds{peer="n2",instance="n1",job="holdfast"}', values: '5x10' }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples: [{ labels: '{alertname="HoldfastNodeLags"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_recent_failovers{instance="n1",job="holdfast"}', values: '3x10' }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{ labels: '{alertname="HoldfastRepeatedFailovers"}', value: 1 }]
+  - interval: 1m
+    input_series:
       - { series: 'up{instance="n1",job="holdfast"}', values: '0x10' }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})

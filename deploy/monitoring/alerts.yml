@@ -67,6 +67,19 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot reach {{ $labels.peer }}"
           next: "check {{ $labels.peer }}, and the network between them"
+      - alert: HoldfastNodeLags
+        expr: holdfast_peer_lag_seconds > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.peer }} lags {{ $value | humanizeDuration }} behind the log"
+          next: "holdfast status says why"
+      - alert: HoldfastRepeatedFailovers
+        expr: holdfast_recent_failovers >= 3
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has failed over {{ $value }} times within an hour"
+          next: "holdfast failovers has the causes"
       - alert: HoldfastUnrest
         expr: sum by (job) (increase(holdfast_elections_started_total[30m])) > 10
         labels: { severity: warning }

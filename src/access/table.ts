@@ -146,6 +146,8 @@ export const COMMANDS: Rows = {
   beginAnew: "nobody",
   pauseTakeovers: "nobody",
   moveVirtualIps: "nobody",
+  revokeNodeLease: "nobody",
+  reinstateNodeLease: "nobody",
   expireSession: "nobody",
   expireHandle: "nobody",
   expireBreak: "nobody",

@@ -118,11 +118,20 @@ export const ELSEWHERE: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
  * Asks the endpoints for one answer: the first one, and after a short stagger or a failure the next beside it. Only for
  * calls that may be asked twice: reads, and writes that carry an id of their own.
  */
-export function askAny<M extends keyof AdminCalls>(
-  { endpoints, timeoutMs }: AskedCluster,
+export async function askAny<M extends keyof AdminCalls>(
+  cluster: AskedCluster,
   method: M,
   request: AdminCalls[M][0] = {},
 ): Promise<AdminCalls[M][1]> {
+  return (await askFirst(cluster, method, request)).value;
+}
+
+/** The same, with the endpoint that has responded. */
+export function askFirst<M extends keyof AdminCalls>(
+  { endpoints, timeoutMs }: AskedCluster,
+  method: M,
+  request: AdminCalls[M][0],
+): Promise<{ readonly address: string; readonly value: AdminCalls[M][1] }> {
   return new Promise((resolve, reject) => {
     const open: AdminEndpoint[] = [];
     const errors: { address: string; error: HoldfastError }[] = [];
@@ -143,7 +152,7 @@ export function askAny<M extends keyof AdminCalls>(
       const endpoint = new AdminEndpoint(address);
       open.push(endpoint);
       endpoint.call(method, request, timeoutMs).then(
-        (value) => finish(() => resolve(value)),
+        (value) => finish(() => resolve({ address, value })),
         (thrown: unknown) => {
           const error = HoldfastError.from(thrown);
           if (!ELSEWHERE.has(error.code)) return finish(() => reject(error));

@@ -92,8 +92,8 @@ export class KeyLease {
     );
   }
 
-  #responded(address: string, { sequence, coordinators, granted }: v1.IHeartbeatResponse): void {
+  #responded(address: string, { sequence, coordinators, granted, voters }: v1.IHeartbeatResponse): void {
     if (coordinators) this.#term.reported(address, sequence ?? 0, coordinators);
-    if (granted) this.#term.granted(address, sequence ?? 0);
+    if (granted) this.#term.granted(address, sequence ?? 0, voters ?? []);
   }
 }

@@ -3,6 +3,7 @@ import type { View } from "../access/views.js";
 import type { Runtime } from "../runtime/api.js";
 import type { Replica } from "../replica/index.js";
 import { Ticker } from "../replica/index.js";
+import { supports } from "../state/index.js";
 import { HoldfastError } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
@@ -14,7 +15,9 @@ import type { CoordinatorConfig } from "./config.js";
 import { Departures } from "./departures.js";
 import { FailureDetector } from "./failure-detector.js";
 import { Fencing, type FencingHost } from "./fencing.js";
+import { LaggingNodes } from "./lagging-nodes.js";
 import { LeasePromises, type Revocation } from "./lease-promises.js";
+import { isFailoverPaused } from "./pause.js";
 import { respondToQuery } from "./state-queries.js";
 import { WatchHub } from "./watch-hub.js";
 
@@ -23,6 +26,8 @@ const LOOK_MS = 600;
 /** The same of promises while a node is about to be declared down, and how often a revocation is told to the leader again. */
 const LEASE_TICK_MS = 25;
 const REVOKED_REPEAT_MS = 100;
+/** By then, a revocation that leads to a failover has done so. */
+const LASTING_LEASES = 4;
 
 /** What a coordinator is made of. */
 export interface CoordinatorDeps extends Pick<FencingHost, "fence" | "fenceBegan" | "unfence" | "stopOwn"> {
@@ -44,11 +49,16 @@ export class Coordinator {
   /** True when none of these shares is known to answer on this host. Set by the file node beside it. */
   stalledToo: (shares: readonly string[]) => boolean = () => false;
   private readonly departures: Departures;
+  private readonly laggingNodes: LaggingNodes;
   private readonly replica: Replica;
   private readonly runtime: Runtime;
   private readonly ticker: Ticker;
   private readonly endings: (() => void)[];
   private toldMs = -Infinity;
+  /** When the present tick began to wait for the event loop's poll phase, which can take long under load. */
+  private polledMs = 0;
+  /** The latest membership change, and when this member first saw it. */
+  private change = { confIndex: -1, seenMs: 0 };
   private wasReady = false;
   private leaderId = 0;
 
@@ -68,7 +78,7 @@ export class Coordinator {
       config,
       runtime.clock,
       () => replica.state,
-      (node, incarnation) => replica.revocations.isDurable(node, incarnation),
+      (node, incarnation, leaseEpoch) => replica.revocations.isDurable(node, incarnation, leaseEpoch),
     );
     this.fencing = new Fencing({ ...deps, promises: this.promises });
     this.detector = new FailureDetector({
@@ -77,7 +87,11 @@ export class Coordinator {
       log: runtime.log,
       state: () => replica.state,
       conf: () => replica.status().raft.config,
-      ready: () => replica.leader().ready && !replica.state.cluster().pause,
+      ready: ({ node, processEnded }) =>
+        replica.leader().ready &&
+        !isFailoverPaused(replica.state, node) &&
+        (processEnded || this.haveOldGrantsExpired()),
+      mayReinstate: () => replica.leader().ready && supports(replica.state.cluster(), "leaseEpochs"),
       propose: (command) => replica.propose(command),
       ...(deps.fence === undefined ? {} : { fencing: this.fencing }),
     });
@@ -86,6 +100,11 @@ export class Coordinator {
       state: () => replica.state,
       ready: () => replica.leader().ready,
       propose: (command) => replica.propose(command),
+    });
+    this.laggingNodes = new LaggingNodes({
+      replica,
+      leaseMs: config.leaseMs,
+      mayRevoke: (node) => !this.detector.hasMajority(node) && !this.promises.hasGrace(node),
     });
     this.endings = [
       replica.onEvents((events, revision) => this.hub.push(events, revision)),
@@ -108,17 +127,27 @@ export class Coordinator {
     this.ticker = new Ticker(runtime.clock, runtime.scheduler, () => this.pauseMs(), -Infinity, {
       tick: () => this.tick(),
       stalled: (lateMs) => {
+        this.polledMs = runtime.clock.monotonicMs();
         if (lateMs > LEASE_TICK_MS * 2) runtime.meter.count("coordinator_stalls");
         if (lateMs > config.leaseMs / 2) this.promises.rejoined(lateMs);
       },
     });
-    this.checkVote();
+    this.checkMembership();
     this.ticker.start();
   }
 
-  private checkVote(): void {
-    const { voters, votersOutgoing } = this.replica.status().raft.config;
+  private checkMembership(): void {
+    const { config, confIndex } = this.replica.status().raft;
+    const { voters, votersOutgoing } = config;
+    if (confIndex !== this.change.confIndex)
+      this.change = { confIndex, seenMs: this.runtime.clock.monotonicMs() };
     if (![...voters, ...votersOutgoing].includes(this.config.raftId)) this.promises.awaitsPromotion();
+  }
+
+  /** After two membership changes, a majority that has granted a lease need share no member with one that revokes it. */
+  private haveOldGrantsExpired(): boolean {
+    this.checkMembership();
+    return this.runtime.clock.monotonicMs() - this.change.seenMs > this.config.leaseMs;
   }
 
   private roleChanged(ready: boolean, leaderId: number): void {
@@ -132,7 +161,7 @@ export class Coordinator {
       this.detector.becameReady();
     }
     this.wasReady = ready;
-    if (leaderId !== 0) this.tell(this.promises.revoked(false));
+    if (leaderId !== 0) this.tell(this.promises.standing());
   }
 
   /** Until the next promise lapses; shorter while a node is about to be declared down. */
@@ -144,32 +173,35 @@ export class Coordinator {
   private tick(): void {
     // A node that is cut off during work on the network keeps the lease that it had. Without a leader nobody could act on a
     // revocation, and this member may be the one that is cut off.
-    const mayLapse = !this.replica.state.cluster().pause && this.replica.leader().leaderId !== 0;
-    this.checkVote();
-    const revoked = this.promises.revoked(mayLapse);
+    const mayLapse = (node: string) =>
+      !isFailoverPaused(this.replica.state, node) && this.replica.leader().leaderId !== 0;
+    this.checkMembership();
+    const revoked = this.promises.revoked(mayLapse, this.polledMs);
     for (const revocation of revoked) if (revocation.fresh) this.persist(revocation);
     this.tell(revoked);
     this.detector.tick();
     this.fencing.tick();
+    this.laggingNodes.tick();
     this.departures.tick();
   }
 
   private persist({ node, incarnation, heartbeatSilentMs }: Revocation): void {
     this.runtime.log.warn({ about: node, incarnation, heartbeatSilentMs }, "node lease revoked");
+    this.runtime.meter.count("leases_revoked");
     const { revocations, appliedIndex } = this.replica;
     revocations.add({ node, incarnation, revision: appliedIndex }, () => this.tellAtOnce());
   }
 
   private tellAtOnce(): void {
     this.toldMs = -Infinity;
-    this.tell(this.promises.revoked(false));
+    this.tell(this.promises.standing());
   }
 
   /** Says to the leader which promises have ended. A process that has ended asks for no lease, so that needs no disk. */
   private tell(all: readonly Revocation[]): void {
     const revoked = all.filter(
-      ({ node, incarnation, processEnded }) =>
-        processEnded || this.replica.revocations.isDurable(node, incarnation),
+      ({ node, incarnation, leaseEpoch, processEnded }) =>
+        processEnded || this.replica.revocations.isDurable(node, incarnation, leaseEpoch),
     );
     const now = this.runtime.clock.monotonicMs();
     if (revoked.length === 0 || now - this.toldMs < REVOKED_REPEAT_MS) return;
@@ -177,12 +209,18 @@ export class Coordinator {
     this.ticker.hasten();
     const { leaderId, isLeader } = this.replica.leader();
     for (const revocation of revoked) {
-      const { node, incarnation } = revocation;
+      const { node, incarnation, leaseEpoch, heardAgain, processEnded } = revocation;
       const silentMs = Math.round(revocation.silentMs);
       const heartbeatSilentMs = Math.round(revocation.heartbeatSilentMs);
-      const { processEnded } = revocation;
-      const leaseRevoked = { node, incarnation, silentMs, heartbeatSilentMs, processEnded };
-      this.runtime.meter.count("leases_revoked");
+      const leaseRevoked = {
+        node,
+        incarnation,
+        silentMs,
+        heartbeatSilentMs,
+        processEnded,
+        leaseEpoch,
+        heardAgain,
+      };
       // Kept here too: if this member is elected next, it has its own revocation at once.
       this.detector.revoked(this.config.raftId, leaseRevoked);
       if (!isLeader && leaderId !== 0) this.replica.sendToPeer(leaderId, { leaseRevoked });
@@ -205,7 +243,7 @@ export class Coordinator {
     deadlineMs: number | undefined,
     done: (result: v1.ICommandResult) => void,
   ): void {
-    const problem = gate(command) ?? this.departed(command.registerNode?.node);
+    const problem = gate(command) ?? this.registrationProblem(command.registerNode?.node);
     if (problem !== null) return done({ error: problem });
     const bytes = v1.Command.encode(command).finish();
     if (bytes.length > limits.commandBytesMax)
@@ -218,9 +256,12 @@ export class Coordinator {
     this.replica.proposeEncoded(bytes, deadlineMs ?? this.defaultDeadline(), done);
   }
 
-  /** For a member that was removed and still runs: it would be declared down at once, each time. */
-  private departed(node: v1.INodeRecord | null | undefined): v1.IErrorDetail | null {
-    if (!node || node.foreign || this.promises.isMember(node.name ?? "")) return null;
+  /** Rejects a node that would lose its lease again at once: its member was removed, or cannot follow the log. */
+  private registrationProblem(node: v1.INodeRecord | null | undefined): v1.IErrorDetail | null {
+    if (!node || node.foreign) return null;
+    if (node.name === this.config.name && this.replica.health().hasStalledDisk)
+      return errorDetail(ErrorCode.NOT_READY, `the log disk of ${node.name} is too slow to follow the log`);
+    if (this.promises.isMember(node.name ?? "")) return null;
     return errorDetail(ErrorCode.UNKNOWN_MEMBER, `${node.name} is no longer a member of the cluster`, {
       next: `stop ${node.name}`,
     });
@@ -252,6 +293,10 @@ export class Coordinator {
 
   heartbeat(request: v1.IHeartbeatRequest): v1.IHeartbeatResponse {
     const response = this.promises.heartbeat(request, this.voterCount());
+    if (response.granted) {
+      response.voters = this.replica.currentVoters();
+      response.granted = response.voters.length > 0;
+    } else if (!supports(this.replica.state.cluster(), "leaseEpochs")) delete response.reinstatable;
     if (!request.stalledShares?.length) return response;
     if (this.stalledToo(request.stalledShares) || this.promises.mayStorageBeRecovering(request.node ?? ""))
       response.stalledToo = true;
@@ -260,11 +305,21 @@ export class Coordinator {
 
   /** A node's watchdog says that the node's process has ended. Answers why it is not believed, or null. */
   processEnded(node: string, secret: Uint8Array): v1.IErrorDetail | null {
+    const wasRevoked = this.promises.standing().some((revocation) => revocation.node === node);
     const rejected = this.promises.ended(node, secret);
     if (rejected !== null) return rejected;
+    if (!wasRevoked) this.runtime.meter.count("leases_revoked");
     this.runtime.log.warn({ about: node }, "the process of a node has ended");
     this.tellAtOnce();
     return null;
+  }
+
+  /** For `status`: the nodes that would lose their lease if one more coordinator stopped. */
+  warnings(): string[] {
+    return this.promises
+      .standing()
+      .filter(({ heartbeatSilentMs }) => heartbeatSilentMs > LASTING_LEASES * this.config.leaseMs)
+      .map(({ node }) => `it grants ${node} no lease until it hears that node's heartbeats again`);
   }
 
   /** A stream of heartbeats ended, of the incarnation that sent the last one on it. */

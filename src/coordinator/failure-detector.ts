@@ -1,10 +1,10 @@
 import type { ConfState } from "../raft/index.js";
 import type { Clock, Log } from "../runtime/api.js";
 import type { StateView } from "../state/index.js";
-import { v1 } from "../wire/index.js";
+import type { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
 import type { CoordinatorConfig } from "./config.js";
-import type { Fencing, Revoked } from "./fencing.js";
+import { type Fencing, isStanding, type Revoked } from "./fencing.js";
 
 /** After a failed attempt to declare a node down. */
 export const NODE_DOWN_RETRY_MS = 200;
@@ -17,8 +17,10 @@ export interface DetectorHost {
   state(): StateView;
   /** Configuration of the coordinators in force. */
   conf(): ConfState;
-  /** True at a leader that may declare a node down. */
-  ready(): boolean;
+  /** True at a leader that may declare this node down. */
+  ready(suspect: Pick<Suspect, "node" | "processEnded">): boolean;
+  /** True at a leader whose cluster version has lease epochs. */
+  mayReinstate(): boolean;
   propose(command: v1.ICommand): Promise<v1.ICommandResult>;
   /** Absent: nothing outside is asked. */
   readonly fencing?: Pick<Fencing, "isDue" | "secure">;
@@ -50,7 +52,8 @@ export function isMajority(who: ReadonlySet<number>, conf: ConfState): boolean {
 
 /**
  * At the leader: gathers revocations and, when a majority of coordinators has withdrawn its promise, proposes that the
- * node is down. Every member gathers, because revocations come before an election is over; only a ready leader acts.
+ * node is down. If only a minority has, and hears the node again, it proposes a new lease epoch instead.
+ * Every member gathers, because revocations come before an election is over; only a ready leader acts.
  */
 export class FailureDetector {
   private readonly suspects = new Map<string, Suspect>();
@@ -66,13 +69,24 @@ export class FailureDetector {
   revoked(from: number, revocation: v1.ILeaseRevoked): void {
     const node = revocation.node ?? "";
     const incarnation = Number(revocation.incarnation ?? 0);
-    if (!this.isUp(node, incarnation)) return;
+    const leaseEpoch = revocation.leaseEpoch ?? 0;
+    if (!isStanding(this.host.state(), { node, incarnation, leaseEpoch })) return;
     let suspect = this.suspects.get(node);
     const nowMs = this.host.clock.monotonicMs();
-    if (suspect === undefined || suspect.incarnation !== incarnation) {
+    if (suspect === undefined || !isStanding(this.host.state(), suspect)) {
+      const nodeRevision = this.host.state().node(node)?.changedRevision ?? 0;
       const never = { lastAliveMs: -Infinity, lastHeartbeatMs: -Infinity };
       const fresh = { processEnded: false, underWay: false, retryMs: 0, fencingMs: null, confirmed: null };
-      suspect = { node, incarnation, sinceMs: nowMs, revokers: new Set(), ...never, ...fresh };
+      suspect = {
+        node,
+        incarnation,
+        leaseEpoch,
+        nodeRevision,
+        sinceMs: nowMs,
+        revokers: new Set(),
+        ...never,
+        ...fresh,
+      };
       this.suspects.set(node, suspect);
     }
     suspect.revokers.add(from);
@@ -81,7 +95,25 @@ export class FailureDetector {
     suspect.lastAliveMs = Math.max(suspect.lastAliveMs, nowMs - silentMs);
     const heartbeatMs = nowMs - (revocation.heartbeatSilentMs || silentMs);
     suspect.lastHeartbeatMs = Math.max(suspect.lastHeartbeatMs, heartbeatMs);
-    this.act(node, suspect);
+    if (revocation.heardAgain && !this.hasMajority(node)) this.reinstate(suspect);
+    else this.act(node, suspect);
+  }
+
+  /** Whether a majority has revoked the node's lease, as far as this member has heard. */
+  hasMajority(node: string): boolean {
+    const suspect = this.suspects.get(node);
+    return suspect !== undefined && isMajority(suspect.revokers, this.host.conf());
+  }
+
+  /** A minority's revocation would otherwise cost the node its lease when the next coordinator stops. */
+  private reinstate(suspect: Suspect): void {
+    if (suspect.underWay || suspect.processEnded || !this.host.mayReinstate()) return;
+    const { node, incarnation } = suspect;
+    suspect.underWay = true;
+    // The revocation is repeated until it is cleared, and so is a proposal that has failed.
+    void this.host
+      .propose({ reinstateNodeLease: { node, incarnation } })
+      .then(() => (suspect.underWay = false));
   }
 
   /** Whether a node may be about to be declared down. */
@@ -92,7 +124,7 @@ export class FailureDetector {
   /** Repeats what could not be done: no leader then, or no quorum. */
   tick(): void {
     for (const [node, suspect] of this.suspects) {
-      if (this.isUp(node, suspect.incarnation)) this.act(node, suspect);
+      if (isStanding(this.host.state(), suspect)) this.act(node, suspect);
       else this.suspects.delete(node);
     }
   }
@@ -112,18 +144,9 @@ export class FailureDetector {
     else if (leaderId !== this.host.config.raftId) this.leaderlessMs = null;
   }
 
-  private isUp(node: string, incarnation: number): boolean {
-    const record = this.host.state().node(node);
-    return (
-      record !== undefined &&
-      record.status === v1.NodeStatus.NODE_UP &&
-      Number(record.incarnation) === incarnation
-    );
-  }
-
   private act(node: string, suspect: Suspect): void {
     const now = this.host.clock.monotonicMs();
-    if (!this.host.ready() || !isMajority(suspect.revokers, this.host.conf())) return;
+    if (!this.host.ready(suspect) || !this.hasMajority(node)) return;
     const { fencing } = this.host;
     if (fencing !== undefined && suspect.confirmed === null && !suspect.processEnded) {
       suspect.fencingMs ??= now;
@@ -155,7 +178,10 @@ export class FailureDetector {
     const nodeDown: v1.INodeDown = {
       node,
       incarnation: suspect.incarnation,
-      cause: suspect.processEnded ? "process ended" : "lease lapsed",
+      nodeRevision: suspect.nodeRevision,
+      cause: suspect.processEnded
+        ? "process ended"
+        : this.host.state().node(node)?.revokedFor || "lease lapsed",
       ...phases,
       wallTime: new Date(this.host.clock.wallMs()).toISOString(),
       fenceConfirmed: suspect.confirmed,

@@ -1,10 +1,11 @@
 import type { Replica } from "../replica/index.js";
 import type { Runtime } from "../runtime/api.js";
-import { supports } from "../state/index.js";
+import { type StateView, supports } from "../state/index.js";
 import { v1 } from "../wire/index.js";
 import type { CoordinatorConfig } from "./config.js";
 import { ownsNothing } from "./departures.js";
 import type { LeasePromises } from "./lease-promises.js";
+import { isFailoverPaused } from "./pause.js";
 
 /** Asks the world outside to confirm that a node can do no more harm; resolves with what it did. */
 export type Fence = (node: string, incarnation: number) => Promise<string>;
@@ -33,10 +34,23 @@ export interface FencingHost {
 export interface Revoked {
   readonly node: string;
   readonly incarnation: number;
+  readonly leaseEpoch: number;
+  /** A revision of the node's record in that epoch. By it the state rejects a NodeDown that a reinstatement has overtaken. */
+  readonly nodeRevision: number;
   /** The members that have said so: they are alive. */
   readonly revokers: ReadonlySet<number>;
   /** When this member first heard of a revocation. */
   readonly sinceMs: number;
+}
+
+/** Whether a revocation concerns the node as it is now. */
+export function isStanding(
+  state: StateView,
+  revoked: Pick<Revoked, "node" | "incarnation" | "leaseEpoch">,
+): boolean {
+  const record = state.node(revoked.node);
+  if (record?.status !== v1.NodeStatus.NODE_UP) return false;
+  return record.incarnation === revoked.incarnation && record.leaseEpoch === revoked.leaseEpoch;
 }
 
 /** The leader's requests to one incarnation to stop, and the responses. Silence counts in requests: a leader may itself be paused. */
@@ -113,7 +127,7 @@ export class Fencing {
     if (fence === undefined) return "";
     if (this.verdict(revoked) === "fence") {
       if (node === config.name) return replica.handOver().then(() => null);
-      if (!(await this.begin(node, incarnation)) || !(await this.stillLeads())) return null;
+      if (!(await this.begin(revoked)) || !(await this.stillLeads(node))) return null;
     }
     // Again, since the node may have responded meanwhile. Nothing is awaited between here and the fence.
     const verdict = this.verdict(revoked);
@@ -168,13 +182,13 @@ export class Fencing {
   }
 
   private async letIn(unfence: Unfence, node: string, incarnation: number): Promise<void> {
-    if (!(await this.stillLeads())) throw new Error("leadership was not confirmed");
+    if (!(await this.stillLeads(node))) throw new Error("leadership was not confirmed");
     if (this.is(node, incarnation, v1.NodeStatus.NODE_DOWN)) await unfence(node, incarnation);
   }
 
   private verdict(revoked: Revoked): "spare" | "fence" | "wait" {
     const { node, incarnation } = revoked;
-    if (!this.is(node, incarnation, v1.NodeStatus.NODE_UP)) return "wait";
+    if (!isStanding(this.host.replica.state, revoked)) return "wait";
     const inquiry = this.inquiry(node, incarnation);
     if (inquiry.stopped || this.hasLeft(node)) return "spare";
     // The dead host's locks on the storage may be what stalls the others, so being alive is enough for them.
@@ -219,17 +233,18 @@ export class Fencing {
   }
 
   /** Commits that the fence begins: no later incarnation registers until this one is down, so none is hit. */
-  private async begin(node: string, incarnation: number): Promise<boolean> {
+  private async begin({ node, incarnation, nodeRevision }: Revoked): Promise<boolean> {
     const { replica } = this.host;
     const record = replica.state.node(node);
     // A foreign file server cannot confirm that it has stopped: a fence that fails would keep it out for good.
     if (record?.fencing || record?.foreign || !supports(replica.state.cluster(), "recordedFences"))
       return true;
-    return !(await replica.propose({ nodeDown: { node, incarnation, beginFence: true } })).error;
+    return !(await replica.propose({ nodeDown: { node, incarnation, nodeRevision, beginFence: true } }))
+      .error;
   }
 
-  /** True when a majority has just confirmed this member's leadership, and takeovers are not paused. */
-  private async stillLeads(): Promise<boolean> {
+  /** True when a majority has just confirmed this member's leadership, and the node's failover is not paused. */
+  private async stillLeads(node: string): Promise<boolean> {
     const { replica, runtime } = this.host;
     const { term } = replica.leader();
     const untilMs = runtime.clock.monotonicMs() + CONFIRM_MS;
@@ -238,7 +253,7 @@ export class Fencing {
     const leads = read !== null && now.ready && now.term === term && runtime.clock.monotonicMs() <= untilMs;
     // This member may be the one that was cut off.
     if (!leads) for (const inquiry of this.inquiries.values()) inquiry.unanswered = 0;
-    return leads && !replica.state.cluster().pause;
+    return leads && !isFailoverPaused(replica.state, node);
   }
 
   private inquiry(node: string, incarnation: number): Inquiry {

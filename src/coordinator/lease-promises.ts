@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import type { Clock } from "../runtime/api.js";
-import type { StateView } from "../state/index.js";
+import type { NodeRecord, StateView } from "../state/index.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
 import type { CoordinatorConfig } from "./config.js";
@@ -21,8 +21,11 @@ interface Promised {
   lifeMs: number;
   /** The first of an unbroken run of heartbeats that named no stalled share; null: the latest one did. */
   healthyMs: number | null;
-  /** Set once and for ever: this incarnation gets no more promises from here. */
+  leaseEpoch: number;
+  /** From then on, this incarnation gets no more promises from here in this lease epoch. */
   revokedMs: number | null;
+  /** Receipt of the latest heartbeat that was rejected for that reason. */
+  rejectedMs: number;
   /** Of the secret that its watchdog has; empty: it has none. */
   endDigest: string;
   /** The watchdog has said that the process has ended. */
@@ -33,6 +36,9 @@ interface Promised {
 export interface Revocation {
   readonly node: string;
   readonly incarnation: number;
+  readonly leaseEpoch: number;
+  /** Its heartbeats arrive again. */
+  readonly heardAgain: boolean;
   /** Time since its last sign of life here. */
   readonly silentMs: number;
   /** Time since its last granted heartbeat here. */
@@ -47,9 +53,9 @@ export interface Revocation {
  * A file node holds its lease while a majority promises. Promises are volatile: after a restart nothing is revoked for
  * one lease time, so whatever was promised before has run out by then. Revocations are durable.
  *
- * An incarnation whose promise has lapsed is revoked and never answered again, whatever it sends later; otherwise a
- * majority could be put together from promises of different moments. So a coordinator that was itself partitioned or paused
- * must not revoke the healthy nodes: they would lose their leases at the next failure of another coordinator.
+ * An incarnation whose promise has lapsed is revoked, and gets no grant whatever it sends later: the leader may have
+ * counted the revocation. Only the log ends that, by a new lease epoch. A coordinator that was itself partitioned or paused
+ * revokes nothing at first, because the silence was its own.
  */
 export class LeasePromises {
   private readonly promised = new Map<string, Promised>();
@@ -66,7 +72,7 @@ export class LeasePromises {
     private readonly config: CoordinatorConfig,
     private readonly clock: Clock,
     private readonly state: () => StateView,
-    private readonly wasRevoked: (node: string, incarnation: number) => boolean,
+    private readonly wasRevoked: (node: string, incarnation: number, leaseEpoch: number) => boolean,
   ) {}
 
   /** Answers a heartbeat: a promise from its receipt, or why not. */
@@ -79,9 +85,11 @@ export class LeasePromises {
     };
     if (request.node !== this.config.name) this.contact();
     const error = this.rejection(request);
-    if (error !== null) response.error = error;
-    else response.granted = true;
-    return response;
+    if (error !== null) return { ...response, error };
+    const record = this.state().node(request.node ?? "") as NodeRecord;
+    if (this.renew(record, request)) return { ...response, granted: true };
+    const expired = lost(record.name, record.incarnation, "its lease expired at this coordinator");
+    return { ...response, error: expired, reinstatable: true };
   }
 
   /** Another member was heard. After a whole lease without any, the silence may have been this coordinator's partition. */
@@ -120,9 +128,19 @@ export class LeasePromises {
   }
 
   /** The last moment of a promise, if no further heartbeat comes. */
-  private endMs({ aliveMs }: Promised): number {
+  private endMs(known: Promised): number {
+    return Math.max(known.aliveMs + this.config.leaseMs, this.graceEndMsOf(known));
+  }
+
+  private graceEndMsOf({ aliveMs }: Promised): number {
     const { sinceMs, untilMs } = this.reconnect;
-    return Math.max(aliveMs + this.config.leaseMs, this.graceEndMs, aliveMs < sinceMs ? untilMs : -Infinity);
+    return Math.max(this.graceEndMs, aliveMs < sinceMs ? untilMs : -Infinity);
+  }
+
+  /** Whether a node still has time to reconnect after this coordinator's partition or pause. */
+  hasGrace(name: string): boolean {
+    const known = this.promised.get(name);
+    return known !== undefined && this.clock.monotonicMs() <= this.graceEndMsOf(known);
   }
 
   private rejection(request: v1.IHeartbeatRequest): v1.IErrorDetail | null {
@@ -147,23 +165,32 @@ export class LeasePromises {
     if (Number(record.incarnation) > incarnation)
       return lost(name, incarnation, "a later incarnation has registered");
     if (record.status !== v1.NodeStatus.NODE_UP) return lost(name, incarnation, "it was declared down");
+    if (record.revokedFor) return lost(name, incarnation, record.revokedFor);
     // A node whose member was removed can commit nothing by itself. It gets no more promises, so its sessions move when the last
     // one has run out. With promises they would wait for a process that was forgotten.
     if (record.foreign !== true && !this.isMember(name))
       return errorDetail(ErrorCode.UNKNOWN_MEMBER, `${name} is no longer a member of the cluster`, {
         next: `stop ${name}`,
       });
-    const known = this.know(name, incarnation);
-    if (known.revokedMs !== null || this.wasRevoked(name, incarnation))
-      return lost(name, incarnation, "its lease expired at this coordinator");
+    return null;
+  }
+
+  /** False if this coordinator has revoked the lease. */
+  private renew(record: NodeRecord, request: v1.IHeartbeatRequest): boolean {
+    const { name, incarnation, leaseEpoch } = record;
+    const known = this.know(record);
     const now = this.clock.monotonicMs();
+    if (known.revokedMs !== null || this.wasRevoked(name, incarnation, leaseEpoch)) {
+      known.rejectedMs = now;
+      return false;
+    }
     if (request.stalledShares?.length) known.healthyMs = null;
     else if (known.healthyMs === null || now - known.aliveMs > this.config.leaseMs) known.healthyMs = now;
     known.aliveMs = now;
     this.heardMs.set(name, now);
     known.lifeMs = known.aliveMs;
     known.endDigest = hex(request.endDigest);
-    return null;
+    return true;
   }
 
   /**
@@ -196,22 +223,32 @@ export class LeasePromises {
     return !known;
   }
 
-  private know(name: string, incarnation: number): Promised {
+  private know({ name, incarnation, leaseEpoch }: NodeRecord): Promised {
+    const now = this.clock.monotonicMs();
     let known = this.promised.get(name);
     if (known === undefined || known.incarnation !== incarnation) {
-      const now = this.clock.monotonicMs();
-      const times = { aliveMs: now, lifeMs: now, healthyMs: null, revokedMs: null };
-      known = { incarnation, ...times, endDigest: "", processEnded: false };
+      const times = { aliveMs: now, lifeMs: now, healthyMs: null, revokedMs: null, rejectedMs: -Infinity };
+      known = { incarnation, leaseEpoch, ...times, endDigest: "", processEnded: false };
       this.promised.set(name, known);
+    }
+    // Also a watchdog's report ends with its epoch: the next one may be that of a new node with the same name.
+    if (known.leaseEpoch !== leaseEpoch) {
+      known.leaseEpoch = leaseEpoch;
+      known.processEnded = false;
+      known.revokedMs = null;
+      known.aliveMs = now;
     }
     return known;
   }
 
   /**
-   * Looks at all nodes that are up and revokes what has lapsed; without `lapse` not, as heartbeats may wait unread. Answers
-   * everything that is revoked and still up, to be told to the leader until it is down.
+   * Revokes the promises that had lapsed at `polledMs`, where `mayLapse` allows it. All heartbeats that arrived before that
+   * moment must have been read. Returns everything that is revoked and still up, which the leader has to know.
    */
-  revoked(lapse = true): Revocation[] {
+  revoked(
+    mayLapse: (node: string) => boolean = () => true,
+    polledMs = this.clock.monotonicMs(),
+  ): Revocation[] {
     const now = this.clock.monotonicMs();
     const found: Revocation[] = [];
     const up = new Set<string>();
@@ -219,15 +256,17 @@ export class LeasePromises {
       const name = record.name;
       if (record.status !== v1.NodeStatus.NODE_UP) continue;
       up.add(name);
-      const known = this.know(name, Number(record.incarnation));
+      const known = this.know(record);
       const silentMs = now - known.aliveMs;
-      const hasLapsed = now > this.endMs(known);
-      const fresh = lapse && known.revokedMs === null && hasLapsed;
+      const hasLapsed = polledMs > this.endMs(known);
+      const fresh = known.revokedMs === null && hasLapsed && mayLapse(name);
       if (fresh) known.revokedMs = now;
       if (known.revokedMs !== null)
         found.push({
           node: name,
           incarnation: known.incarnation,
+          leaseEpoch: known.leaseEpoch,
+          heardAgain: !known.processEnded && now - known.rejectedMs <= this.config.leaseMs * HEARTBEATS_GO_ON,
           silentMs: now - known.lifeMs,
           heartbeatSilentMs: silentMs,
           fresh,
@@ -237,6 +276,11 @@ export class LeasePromises {
     // What is down can come back only under a new incarnation, which starts afresh.
     for (const name of this.promised.keys()) if (!up.has(name)) this.promised.delete(name);
     return found;
+  }
+
+  /** What is revoked already, and still up. */
+  standing(): Revocation[] {
+    return this.revoked(() => false);
   }
 
   /** Until the first promise lapses, if no further heartbeat comes. */

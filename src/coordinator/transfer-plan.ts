@@ -1,13 +1,38 @@
 import { createHash } from "node:crypto";
-import type { HandleRecord, NodeRecord, SessionRecord, StateView } from "../state/index.js";
+import {
+  type HandleRecord,
+  type NodeRecord,
+  type SessionRecord,
+  type StateView,
+  supports,
+} from "../state/index.js";
 import { unknownName } from "../wire/ambiguous.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { addressNote } from "../wire/follows-address.js";
 import { v1 } from "../wire/index.js";
+import { limits } from "../wire/limits.js";
 import { quoted } from "../wire/shell.js";
 
 /** Moves of the past from which the freeze of the next one is expected. */
 const HISTORY_MAX = 100;
+/** In a forced transfer, an owner has this long to release a frozen session before its lease is revoked. */
+export const FORCED_RELEASE_MS = 1_500;
+/** The longest that a graceful close of an SMB connection takes, and what a forced transfer grants it. */
+const SMB_CLOSE_MS = 3_000;
+const FORCED_SMB_CLOSE_MS = 300;
+/** Sessions that a note names by their ids. */
+const NAMED_MAX = 10;
+
+/** An SMB client cannot follow its session: its node closes the connection first, once every request has its response. */
+export function smbCloseMs(session: v1.ISessionRecord, item: v1.IOperationItem, isForced: boolean): number {
+  if ((session.id ?? 0) < limits.proposedSessionIdMin || session.posix || item.handleId?.length) return 0;
+  return isForced ? FORCED_SMB_CLOSE_MS : SMB_CLOSE_MS;
+}
+
+/** The operations that have frozen one of these sessions. */
+export function operationsInTheWay(state: StateView, items: readonly v1.IOperationItem[]): string[] {
+  return [...new Set(items.flatMap(({ sessionId }) => state.session(sessionId ?? 0)?.frozenBy || []))];
+}
 
 /**
  * What a transfer would do now: which sessions go where, which nodes were rejected and why, what stands in the way, and
@@ -27,7 +52,7 @@ export function planTransfer(
   const candidates = judge(state, sessions, request, apart);
   const items = assign(state, sessions, candidates, request, blockers);
   if (apart !== null) for (const item of items) item.handleId = apart.id;
-  for (const session of sessions) blockers.push(...blockersOf(state, session, request));
+  if (!request.force) for (const session of sessions) blockers.push(...blockersOf(state, session));
   return {
     hash: hashOf(request, items),
     items,
@@ -53,6 +78,8 @@ function notesAndWait(
   const sessions = items.flatMap(({ sessionId }) => state.session(sessionId ?? 0) ?? []);
   notes.push(...addressNote(request, sessions, state.cluster().virtualIps.length > 0));
   if (!request.force) return { notes };
+  for (const id of operationsInTheWay(state, items))
+    notes.push(`operation ${id} is moving the same sessions, and is cancelled`);
   const wait = expectedWait(state, items, leaseLeftMs);
   return { ...wait, notes: [...notes, ...wait.notes] };
 }
@@ -86,12 +113,32 @@ function expectedWait(
     const leftMs = leaseLeftMs?.(owner);
     // A node that is down is fenced already.
     if (leftMs === undefined || state.node(owner)?.status !== v1.NodeStatus.NODE_UP) continue;
-    expectedWaitMs = Math.max(expectedWaitMs, Math.ceil(leftMs));
-    notes.push(
-      `${owner} is up: it is asked to release; if it does not respond, the transfer waits for its lease to expire (${Math.ceil(leftMs)} ms from now)`,
-    );
+    const revokes = supports(state.cluster(), "leaseEpochs");
+    const waitMs = Math.ceil(leftMs) + (revokes ? FORCED_SMB_CLOSE_MS + FORCED_RELEASE_MS : 0);
+    expectedWaitMs = Math.max(expectedWaitMs, waitMs);
+    const otherwise = revokes
+      ? `if it does not within ${FORCED_RELEASE_MS} ms, its lease is revoked. ${sideEffects(state, owner, items)}`
+      : `if it does not respond, the transfer waits for its lease to expire (${waitMs} ms from now)`;
+    notes.push(`${owner} is up: it is asked to release; ${otherwise}`);
   }
   return { notes, expectedWaitMs };
+}
+
+/** A lease is that of a whole node, so its revocation also moves the sessions that the operator has not named. */
+function sideEffects(state: StateView, owner: string, items: readonly v1.IOperationItem[]): string {
+  const named = new Set(items.filter(({ handleId }) => !handleId?.length).map(({ sessionId }) => sessionId));
+  const others = byId(state.sessionsOf(owner)).filter(({ id }) => !named.has(id));
+  const closes = "That closes its handles that are not persistent";
+  if (others.length === 0) return `${closes}, and moves no other session`;
+  const ids = others
+    .slice(0, NAMED_MAX)
+    .map(({ id }) => id)
+    .join(", ");
+  const more =
+    others.length > NAMED_MAX
+      ? ` and ${others.length - NAMED_MAX} more (holdfast sessions --node ${quoted(owner)})`
+      : "";
+  return `${closes}, and also moves ${others.length === 1 ? "session" : "sessions"} ${ids}${more}`;
 }
 
 /**
@@ -264,14 +311,15 @@ function whyNot(candidates: readonly v1.ICandidate[], owner: string, to: string 
   return asked.length === 0 ? "" : ` (${asked.map((each) => `${each.node}: ${each.reason}`).join("; ")})`;
 }
 
-function blockersOf(state: StateView, session: SessionRecord, request: v1.ITransferRequest): string[] {
+/** What only a forced transfer overrides. */
+function blockersOf(state: StateView, session: SessionRecord): string[] {
   const blockers: string[] = [];
   if (session.frozenBy)
     blockers.push(`session ${session.id} is being moved by operation ${session.frozenBy}`);
   if (session.takenOver)
     blockers.push(`session ${session.id}: ${session.owner} is still recovering what it inherited`);
   const up = state.node(session.owner)?.status === v1.NodeStatus.NODE_UP;
-  if (!up && !request.force)
+  if (!up)
     blockers.push(
       `session ${session.id}: its owner ${session.owner} is not up and cannot release it (--force)`,
     );

@@ -1,9 +1,10 @@
 import type { Replica } from "../replica/index.js";
 import type { Runtime, Timer } from "../runtime/api.js";
+import { supports } from "../state/index.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
-import { planTransfer } from "./transfer-plan.js";
+import { FORCED_RELEASE_MS, operationsInTheWay, planTransfer, smbCloseMs } from "./transfer-plan.js";
 
 /** What transfers stand on. */
 export interface TransferDeps {
@@ -19,8 +20,6 @@ export interface TransferDeps {
 }
 
 const RELEASE_TIMEOUT_MS = 5_000;
-/** The longest that a graceful close of an SMB connection takes. */
-const SMB_CLOSE_MS = 3_000;
 const CALL_TIMEOUT_MS = 5_000;
 /** Safety net behind the events: how often operations are looked at while one runs. */
 const LOOK_MS = 100;
@@ -38,7 +37,8 @@ interface Attempt {
  * Moves sessions between living nodes (semantics.md D2). An operation is a record in the replicated state; the
  * leader drives it, so it survives the node that was asked for it and every change of leader. Driving means: freeze a
  * session in the log, which tells its owner to finish what runs and to release it; the owner's release is what moves it.
- * Nothing here moves a session that its owner has not let go, unless that owner is down.
+ * Nothing here moves a session that its owner has not let go, unless that owner is down. A forced transfer brings that
+ * about: it revokes the lease of an owner that does not release in time.
  */
 export class Transfers {
   readonly #runtime: Runtime;
@@ -99,6 +99,7 @@ export class Transfers {
       });
     const plan = await this.plan(request);
     this.#checkExpectations(request, plan);
+    if (request.force) await this.#cancelOthers(plan, request);
     if (request.drain && request.node) await this.#schedule(request.node, request);
     const result = await this.#propose({
       beginOperation: {
@@ -123,6 +124,15 @@ export class Transfers {
       endOperation: { id: request.id ?? "", state: "cancelled", error: `cancelled${by}` },
     });
     return result.operation ?? {};
+  }
+
+  /** An ordinary transfer that waits for the same owner has frozen the sessions, and would keep them until it fails. */
+  async #cancelOthers(
+    plan: v1.ITransferPlan,
+    { operationId, requestedBy = "" }: v1.ITransferRequest,
+  ): Promise<void> {
+    for (const id of operationsInTheWay(this.#replica.state, plan.items ?? []))
+      if (id !== operationId) await this.cancel({ id, requestedBy });
   }
 
   async #known(id: string): Promise<v1.IOperationRecord | null> {
@@ -225,7 +235,7 @@ export class Transfers {
       }
       open += 1;
       if (++frozen > FROZEN_AT_ONCE_MAX || steps.length >= limits.batchCommandsMax) continue;
-      const command = this.#nextCommand(id, item, verdict.session);
+      const command = this.#nextCommand(operation, item, verdict.session);
       if (command !== null) steps.push(this.#replica.propose(command, { deadlineMs: this.#deadline() }));
     }
     // A rejection is no news here: the next look sees what has become of it.
@@ -252,11 +262,11 @@ export class Transfers {
       return { kind: "failed", why: `${name}: operation ${session.frozenBy} is moving it` };
     if (session.epoch !== item.epochBefore && !operation.forced)
       return { kind: "failed", why: `${name} has moved to ${session.owner} meanwhile` };
-    const attempt = this.#attempts.get(keyOf(operation.id ?? "", item));
+    const attempt = this.#attempts.get(keyOf(operation.id ?? "", session));
     if ((attempt?.count ?? 0) > ATTEMPTS_MAX)
       return {
         kind: "failed",
-        why: `${name}: ${session.owner} holds its lease and does not release it; stop that node to fence it`,
+        why: `${name}: ${session.owner} holds its lease and does not release it; ${operation.forced ? "stop that node to fence it" : "--force revokes the lease"}`,
       };
     return { kind: "open", session };
   }
@@ -278,7 +288,12 @@ export class Transfers {
   }
 
   /** What to propose now for an item that is not where it should be; null: wait. */
-  #nextCommand(id: string, item: v1.IOperationItem, session: v1.ISessionRecord): v1.ICommand | null {
+  #nextCommand(
+    operation: v1.IOperationRecord,
+    item: v1.IOperationItem,
+    session: v1.ISessionRecord,
+  ): v1.ICommand | null {
+    const id = operation.id ?? "";
     const { state } = this.#replica;
     const fence: v1.IFence = {
       sessionId: session.id ?? 0,
@@ -297,13 +312,25 @@ export class Transfers {
         moveSession: { fence, handleId, to: item.to ?? "", toIncarnation, operationId: id, forced: true },
       };
     }
-    // An SMB client cannot follow its session: its node closes the connection first, once every request has its response.
-    const closesFirst =
-      (session.id ?? 0) >= limits.proposedSessionIdMin && !session.posix && !item.handleId?.length;
-    if (session.connected && this.#prepareLeftMs(id) + (closesFirst ? SMB_CLOSE_MS : 0) > 0) return null;
-    const key = keyOf(id, item);
+    // The state freezes no session that its new owner is still recovering.
+    if (session.takenOver && owner.name !== item.from) return null;
+    const closeMs = smbCloseMs(session, item, operation.forced === true);
+    if (session.connected && this.#prepareLeftMs(id) + closeMs > 0) return null;
+    const key = keyOf(id, session);
     const attempt = this.#attempts.get(key) ?? { count: 0, askedAtMs: Number.NEGATIVE_INFINITY };
     const nowMs = this.#runtime.clock.monotonicMs();
+    // Only the owner that the operator has named loses its lease, not one that has inherited the session since.
+    if (
+      operation.forced &&
+      owner.name === item.from &&
+      attempt.count > 0 &&
+      supports(state.cluster(), "leaseEpochs")
+    ) {
+      if (session.frozenBy !== id && !session.takenOver) return { freezeSession: { fence, operationId: id } };
+      if (owner.revokedFor || owner.fencing || nowMs - attempt.askedAtMs < FORCED_RELEASE_MS) return null;
+      const cause = "it did not release a session for a forced transfer";
+      return { revokeNodeLease: { node: owner.name, incarnation: owner.incarnation, cause } };
+    }
     if (nowMs - attempt.askedAtMs < this.#releaseTimeoutMs) return null;
     this.#attempts.set(key, { count: attempt.count + 1, askedAtMs: nowMs });
     // Asked before and not released: thawed, so that its client goes on, and asked again at the next look.
@@ -331,6 +358,7 @@ const WAKING: ReadonlySet<string> = new Set([
   "node-down",
 ]);
 
-function keyOf(operationId: string, item: v1.IOperationItem): string {
-  return `${operationId}/${item.sessionId ?? 0}`;
+/** Each owner of a session gets its own attempts. */
+function keyOf(operationId: string, { id, epoch }: v1.ISessionRecord): string {
+  return `${operationId}/${id ?? 0}/${epoch ?? 0}`;
 }

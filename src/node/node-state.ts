@@ -11,6 +11,7 @@ import type { WatchdogClient } from "./watchdog.js";
 import type { NodeConfig } from "./config.js";
 import type { LoopDelay } from "./loop-delay.js";
 import { ignoredUsers } from "./open-users.js";
+import { faultWarnings, linkProblems } from "./partial-faults.js";
 import type { Rights } from "./rights.js";
 import { clientAddresses } from "./shares/share-states.js";
 import { sharesDigest } from "./shares/share-catalog.js";
@@ -102,7 +103,7 @@ export function nodeState(view: NodeView): v1.INodeState {
     sharesDigest: sharesDigest(config.shares),
     certificateDaysLeft: view.certificates?.daysLeft() ?? 0,
     shares: view.shareStates().map((state) => ({ ...state, nfs: exported.has(state.name ?? "") })),
-    warnings: [...view.warnings()],
+    warnings: [...view.warnings(), ...faultWarnings(replica, config.name)],
     notes: [...view.notes()],
     ...clientAddresses(config),
     domain: domainState(view),
@@ -119,7 +120,7 @@ function domainState({ config, domain }: NodeView): v1.IDomainState | null {
 /** What is wrong with the process itself. */
 function ownProblems(view: NodeView): string[] {
   const { config, loopDelay } = view;
-  const problems: string[] = [];
+  const problems = linkProblems(view.replica, config.name);
   const why = view.withheld();
   if (why !== "") problems.push(`not serving: ${why}`);
   const certificate = view.certificates?.problem() ?? "";

@@ -5,6 +5,7 @@ import { v1 } from "../wire/index.js";
 import type { PromMeter } from "../runtime/index.js";
 import { FAILOVER_METRICS_HELP, failoverGauges } from "./failover-metrics.js";
 import { type NodeView, nodeState } from "./node-state.js";
+import { faultGauges } from "./partial-faults.js";
 import { build } from "../runtime/version.js";
 import type { VirtualIps } from "./virtual-ips/virtual-ips.js";
 
@@ -18,13 +19,17 @@ const HELP: Readonly<Record<string, string>> = {
   raft_log_entries: "Log entries after the latest snapshot",
   entries_applied: "Log entries applied since the start",
   elections_started: "Elections started by this node",
-  leader_self_demotions: "Times that this node gave up leadership because its disk or its event loop stalled",
+  leader_self_demotions:
+    "Times that this node gave up leadership because of its disk, its links or its event loop",
   proposals_pending: "Proposals in flight on this node",
   proposals_overloaded: "Proposals rejected because too many were in flight",
   reads_pending: "Linearizable reads waiting on this node for their read index",
   coordinator_stalls: "Lease checks that ran late, after which revocation is briefly suspended",
   leases_revoked: "Node leases revoked by this coordinator",
   peer_connected: "1 while the link to this peer is up",
+  peer_cut_off: "1 while other members hear this peer, and this node does not",
+  peer_lag_seconds: "At the leader: how far this peer lags behind the log; 0 below 3 s",
+  recent_failovers: "Unplanned failovers of this node within the last hour",
   peer_incoming_links: "Links that peers have opened to this node",
   peer_links_refused: "Peer links rejected at the handshake",
   peer_frames_dropped: "Frames to this peer that were dropped because its link was full or down",
@@ -138,6 +143,7 @@ export function metricsText(
       meter.total(`process_cpu_seconds${suffix}`, (cpu.user + cpu.system) / 1e6);
     }
     failoverGauges(meter, replica.state.failovers());
+    faultGauges(meter, replica, config.name);
     return meter.text();
   };
 }

@@ -41,6 +41,9 @@ export interface Replica {
   onRoleChange(listener: (status: LeaderInfo) => void): () => void;
   leader(): LeaderInfo;
   status(): ReplicaStatus;
+  health(): MemberHealth;
+  /** The voters, ascending, as this member has applied them. Empty if it has no vote, or is two membership changes behind. */
+  currentVoters(): RaftId[];
   transferLeadership(to: RaftId): Promise<v1.IErrorDetail | null>;
   /** If this member leads: hands leadership to the fittest other one, and waits for as long as an election takes. */
   handOver(): Promise<void>;
@@ -84,4 +87,26 @@ export interface ReplicaStatus {
   readonly errors: readonly string[];
   /** Why this member takes no part yet: which member it waits for, or which process has its place. Empty when it does. */
   readonly waitsFor: string;
+}
+
+/** What a member knows of its links and its disk, and a leader of its followers. */
+export interface MemberHealth {
+  /** The members that others hear, and this one does not. */
+  readonly cutOffFrom: readonly string[];
+  /** It hears no other member. */
+  readonly isIsolated: boolean;
+  /** What the latest writes to its log took, if that delays clients; otherwise zero. */
+  readonly slowDiskMs: number;
+  /** Its disk is too slow for it to follow the log, and that of another member is not. */
+  readonly hasStalledDisk: boolean;
+  readonly lags: readonly Lag[];
+}
+
+/** A member that has not applied what the leader had applied `forMs` ago, or cannot say so. */
+export interface Lag {
+  readonly name: string;
+  readonly forMs: number;
+  /** Null: its link and its disk work. */
+  readonly fault: "link" | "disk" | null;
+  readonly faultForMs: number;
 }

@@ -66,6 +66,7 @@ function noteCause(member: Member, { role, leader, term }: RoleChange): void {
 /** Gives the leadership to the fittest other member, if there is one. */
 export function stepAside(member: Member, reason: string): void {
   if (!giveAway(member)) return;
+  member.log.warn({ reason }, "transferring leadership to a fitter member");
   member.elections.cause = reason;
   member.meter.count("leader_self_demotions");
 }

@@ -1,18 +1,25 @@
 import { isDamage } from "../storage/errors.js";
 import { ErrorCode, errorDetail, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
+import type { MemberHealth } from "./api.js";
 import { EXIT_DATA_DAMAGED, EXIT_STORAGE_FAILED } from "./deps.js";
 import { closeWaits } from "./leadership.js";
 import type { Member } from "./member.js";
+import {
+  cutOffPeers,
+  DISK_STALL_MS,
+  hasStalledDisk,
+  isIsolated,
+  lagsOf,
+  SLOW_DISK_MS,
+} from "./peer-reports.js";
 
 /** Problems that are told in other ways too. */
 export const NO_LEADER = "no leader is known";
 /** The guard on the disk lets only those commands pass that free space. */
 export const DISK_LOW = "the disk is nearly full";
 
-/** A leader whose oldest disk write is older than this hands its leadership over. */
-const DISK_STALL_MS = 1_000;
-/** The same for an event loop that was held so often within the window. */
+/** A leader whose event loop was held so often within the window hands its leadership over. */
 const LOOP_STALLS_MAX = 3;
 const STALL_WINDOW_MS = 10_000;
 
@@ -28,6 +35,17 @@ export function problemsOf({ dead, role, deps, storage }: Member): string[] {
   if (pendingMs >= DISK_STALL_MS)
     problems.push(`a disk write has been pending for ${Math.round(pendingMs)} ms`);
   return problems;
+}
+
+export function healthOf(member: Member): MemberHealth {
+  const diskMs = Math.round(member.fitness.disk.currentMs(member.clock.monotonicMs()));
+  return {
+    cutOffFrom: cutOffPeers(member),
+    isIsolated: isIsolated(member),
+    slowDiskMs: diskMs >= SLOW_DISK_MS ? diskMs : 0,
+    hasStalledDisk: hasStalledDisk(member),
+    lags: lagsOf(member),
+  };
 }
 
 /** The response when more commands wait at a node than it can hold. */
@@ -67,7 +85,6 @@ export function demotionReason(member: Member, nowMs: number): string | null {
   if (reason !== null) {
     fitness.lastDemotionMs = nowMs;
     fitness.stallsMs = [];
-    member.log.warn({ reason }, "too slow to lead, transferring leadership");
   }
   return reason;
 }

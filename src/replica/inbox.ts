@@ -8,6 +8,7 @@ import { forwardReceived, forwardRefused } from "./forwarding.js";
 import { muted, peerAccepted, peerRejected } from "./meetings.js";
 import type { Member } from "./member.js";
 import type { StagedSnapshot } from "./member-state.js";
+import { heardFrom, reportReceived } from "./peer-reports.js";
 import { receiveSnapshot } from "./snapshot-receiver.js";
 import { digestReceived, ignores } from "./state-comparison.js";
 import { drain, hasWork } from "./turn.js";
@@ -17,7 +18,10 @@ export function peerEvents(member: Member): PeerEvents {
   return {
     onFrames: (from, frames) => {
       if (member.dead !== null || muted(member)) return;
-      if (from === member.role.leaderId) member.rest.heardMs = member.clock.monotonicMs();
+      heardFrom(member, from);
+      // A member that has stepped down still reports, and that must not put off the election of the next leader.
+      if (from === member.role.leaderId && frames.some(({ report }) => !report))
+        member.rest.heardMs = member.clock.monotonicMs();
       for (const frame of frames) takeFrame(member, from, frame);
       // A frame is all that its sender had; the leader waits for what becomes of it, or callers for what it commits.
       if (hasWork(member)) member.scheduleNow();
@@ -47,6 +51,7 @@ function takeFrame(member: Member, from: RaftId, frame: v1.IPeerFrame): void {
   else if (frame.forward) forwardReceived(member, from, frame.forward);
   else if (frame.forwardRefused) forwardRefused(member, frame.forwardRefused);
   else if (frame.stateDigest) digestReceived(member, from, frame.stateDigest);
+  else if (frame.report) reportReceived(member, from, frame.report);
   else member.onFrame.emit(from, frame);
 }
 

@@ -7,6 +7,7 @@ import type { Handover, Spreading } from "./member-state.js";
 import { changeProblem, takesVote, toConfChange } from "./membership.js";
 import { outcomeUnknown } from "./proposals.js";
 import { readBarrier } from "./reads.js";
+import { advantageOf, bestSuccessor } from "./succession.js";
 
 // ---- who leads -------------------------------------------------------------------------------------------------------
 
@@ -27,30 +28,18 @@ function electionTimeouts({ clock, config }: Member, count: number): number {
   return clock.monotonicMs() + count * config.tickMs * config.electionTicks;
 }
 
-/** Gives the leadership to the fittest other one, without waiting; false when there is none. */
+/** Gives the leadership to the fittest other one, without waiting; false when all would lead worse. */
 export function giveAway(member: Member): boolean {
   const target = bestSuccessor(member);
-  return target !== 0 && member.raft.transferLeader(target) === null;
+  return target !== 0 && advantageOf(member, target) >= 0 && member.raft.transferLeader(target) === null;
 }
 
-/** The same, and waits for it: another one leads when it resolves, if that was possible in time. */
+/** Gives it to the fittest other one in any case, and waits: another one leads when it resolves, if that was possible in time. */
 export async function handOver(member: Member): Promise<void> {
   const target = bestSuccessor(member);
   if (!member.role.isLeader || target === 0 || member.raft.transferLeader(target) !== null) return;
   member.schedule();
   await handoverTo(member, target, electionTimeouts(member, 1));
-}
-
-/** The living voter that has most of the log; zero for none. */
-function bestSuccessor({ raft, connected }: Member): RaftId {
-  const status = raft.status();
-  let best = 0;
-  let bestMatch = -1;
-  for (const { id, isLearner, answers, match } of status.progress) {
-    if (id === status.id || isLearner || !answers || !connected.has(id)) continue;
-    if (match > bestMatch) [best, bestMatch] = [id, match];
-  }
-  return best;
 }
 
 /** The core says how a transfer ended. Success shows as a new leader. */

@@ -3,6 +3,7 @@ import type { Index, Message, PersistBatch, RaftId, Role, SnapshotMeta, Term } f
 import type { Timer } from "../runtime/api.js";
 import type { SnapshotSink, SnapshotSource } from "../transport/api.js";
 import type { v1 } from "../wire/index.js";
+import { DiskLatency } from "./disk-latency.js";
 import { ForwardFilter } from "./forward-filter.js";
 import { Refusals } from "./rejections.js";
 
@@ -146,6 +147,31 @@ export class Fitness {
   /** When its event loop was blocked. */
   stallsMs: number[] = [];
   lastDemotionMs = -Infinity;
+  readonly disk = new DiskLatency();
+}
+
+/** What the other members report (peer-reports.ts). */
+export class Reports {
+  peers = new Map<RaftId, PeerHealth>();
+  dueMs = -Infinity;
+  /** For how many rounds in a row another member would have been the better leader. */
+  outrankedRounds = 0;
+}
+
+/** One peer. Each count is of the rounds of reports, in a row, in which its condition held. */
+export class PeerHealth {
+  /** The latest one; empty before the first. */
+  report: v1.IPeerReport = {};
+  /** No frame came. */
+  silentRounds = 0;
+  /** Others heard it, and this member did not. */
+  cutOffRounds = 0;
+  /** At the leader: what the leader had applied when the peer last kept up. */
+  awaitedIndex: Index = 0;
+  /** It has not applied that index, or has no link. */
+  lagRounds = 0;
+  /** It lagged, and its link or its disk was at fault. */
+  faultRounds = 0;
 }
 
 /** What members said at their handshakes. */

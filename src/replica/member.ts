@@ -18,6 +18,7 @@ import {
   Met,
   type Outstanding,
   Passed,
+  Reports,
   Rest,
   Sending,
   StateWrites,
@@ -90,6 +91,8 @@ export class Member {
   dead: string | null = null;
 
   readonly position: AppliedPosition;
+  /** The indexes of the membership changes that have entered the log, and may not be applied yet. */
+  loggedChanges: Index[] = [];
   readonly terms: TermStarts;
   readonly time = new ClusterTime();
 
@@ -114,6 +117,7 @@ export class Member {
   readonly waits = new Waits();
   readonly duties = new Duties();
   readonly fitness = new Fitness();
+  readonly reports = new Reports();
   readonly met = new Met();
   readonly comparison = new Comparison();
   readonly forgotten = new Forgotten();

@@ -3,6 +3,8 @@ import {
   ConfChangeKind,
   type ConfState,
   ConfTransition,
+  type Entry,
+  EntryKind,
   type RaftId,
   type RaftStatus,
 } from "../raft/index.js";
@@ -44,6 +46,27 @@ export function others({ config, raftId: self, position, machine }: Member): Pee
 /** Keeps links to the present members. */
 export function linkMembers(member: Member): void {
   member.transport.setPeers(others(member));
+}
+
+/** Entries enter the log, and replace whatever it had from their first index on. */
+export function noteLogged(member: Member, entries: readonly Entry[]): void {
+  const first = entries[0]?.index ?? Infinity;
+  if (member.loggedChanges.length > 0)
+    member.loggedChanges = member.loggedChanges.filter(
+      (index) => index > member.position.index && index < first,
+    );
+  for (const { kind, index } of entries) if (kind !== EntryKind.Normal) member.loggedChanges.push(index);
+}
+
+/**
+ * The voters among which this member may help to form a majority outside the log; none if it may not. A majority of them
+ * shares a member with each majority after one change, but not after two. The second change cannot be committed before a
+ * member of that majority has it in its log, and from then on this member stands aside.
+ */
+export function currentVoters({ position, loggedChanges, raftId }: Member): RaftId[] {
+  const { voters } = position.confState;
+  const unapplied = loggedChanges.filter((index) => index > position.index).length;
+  return voters.includes(raftId) && unapplied < 2 ? voters.toSorted((a, b) => a - b) : [];
 }
 
 export function nameOf(member: Member, id: RaftId): string {

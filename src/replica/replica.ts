@@ -4,16 +4,23 @@ import type { Runtime } from "../runtime/api.js";
 import type { StateMachine, StateView } from "../state/index.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
-import type { LeaderInfo, MemberChange, ProposeOptions, Replica, ReplicaStatus } from "./api.js";
+import type {
+  LeaderInfo,
+  MemberChange,
+  MemberHealth,
+  ProposeOptions,
+  Replica,
+  ReplicaStatus,
+} from "./api.js";
 import type { ReplicaConfig, ReplicaDeps } from "./deps.js";
 import { losses } from "./forgotten.js";
-import { failAll, problemsOf } from "./health.js";
+import { failAll, healthOf, problemsOf } from "./health.js";
 import { peerEvents } from "./inbox.js";
 import { changeMembers, handOver, transferLeadership } from "./leadership.js";
 import { loadState } from "./load-state.js";
 import { introductions, meetingProblems, waitsFor } from "./meetings.js";
 import { type Driver, Member } from "./member.js";
-import { linkMembers } from "./membership.js";
+import { currentVoters, linkMembers, noteLogged } from "./membership.js";
 import type { ProposalDone } from "./proposals.js";
 import { propose, proposeEncoded } from "./proposing.js";
 import { readBarrier } from "./reads.js";
@@ -76,6 +83,7 @@ export async function createReplica(deps: ReplicaDeps): Promise<ReplicaNode> {
     { raft, machine, position, cutIndex: durable.snapshotIndex, terms },
     driver,
   );
+  noteLogged(member, durable.entries);
   linkMembers(member);
   if (index > 0) raft.offerSnapshot({ ...position });
   member.ticker.start();
@@ -168,6 +176,14 @@ export class ReplicaNode implements Replica {
       errors: [...problemsOf(member), ...meetingProblems(member), ...losses(member), ...differences(member)],
       waitsFor: waitsFor(member),
     };
+  }
+
+  health(): MemberHealth {
+    return healthOf(this.member);
+  }
+
+  currentVoters(): RaftId[] {
+    return currentVoters(this.member);
   }
 
   transferLeadership(to: RaftId): Promise<v1.IErrorDetail | null> {

@@ -6,7 +6,9 @@ import { doDuties } from "./leader-duties.js";
 import { checkWaits } from "./leadership.js";
 import { lookWhetherToStand } from "./meetings.js";
 import type { Member } from "./member.js";
+import { exchangeReports } from "./peer-reports.js";
 import { compareStates } from "./state-comparison.js";
+import { successionReason } from "./succession.js";
 import { hasWork } from "./turn.js";
 import { writeState } from "./writing.js";
 
@@ -61,8 +63,9 @@ export function tick(member: Member): void {
   checkWaits(member, nowMs);
   repeatUnanswered(member);
   writeState(member);
+  const outranked = exchangeReports(member, nowMs) ? successionReason(member) : null;
   if (member.role.isLeader) {
-    const reason = demotionReason(member, nowMs);
+    const reason = outranked ?? demotionReason(member, nowMs);
     if (reason !== null) stepAside(member, reason);
   }
   doDuties(member);
@@ -79,6 +82,7 @@ function measure({ meter, raft, stateWrites, reads }: Member): void {
 export function stalled({ dead, fitness, clock, meter, raft }: Member, lateMs: number): void {
   if (dead !== null) return;
   if (lateMs >= STALL_MS) fitness.stallsMs.push(clock.monotonicMs());
+  fitness.disk.loopStalled(lateMs);
   meter.count("event_loop_stalls");
   raft.stalled();
 }

@@ -5,6 +5,7 @@ import { fail } from "./health.js";
 import { transferEnded } from "./leadership.js";
 import type { Member } from "./member.js";
 import type { Outstanding } from "./member-state.js";
+import { noteLogged } from "./membership.js";
 import { proposeWaiting } from "./proposing.js";
 import { askForReads } from "./reads.js";
 import { sendMessages } from "./sending.js";
@@ -74,8 +75,11 @@ export function persist(member: Member, batch: PersistBatch): void {
   const entry: Outstanding = { batch, written: !batch.mustSync };
   member.outstanding.push(entry);
   if (!batch.mustSync) return release(member);
+  noteLogged(member, batch.entries);
+  member.fitness.disk.began(batch.seq, member.clock.monotonicMs());
   member.storage.persist(batch, (error) => {
     if (error !== null) return fail(member, error);
+    member.fitness.disk.ended(batch.seq, member.clock.monotonicMs());
     entry.written = true;
     release(member);
   });

@@ -18,6 +18,7 @@ import { beginEffect, finishEffect } from "./commands/effects.js";
 import { claimKey, expireKey, releaseKey, storeKey } from "./commands/keys.js";
 import { ackLease, breakLeasesCommand, expireBreak } from "./commands/leases.js";
 import { cancelPending, lock, lockPrepared } from "./commands/locks.js";
+import { reinstateNodeLease, revokeNodeLease } from "./commands/node-leases.js";
 import { nodeDown, pauseTakeovers, registerNode, removeNode, scheduleNode } from "./commands/nodes.js";
 import { openHandle, reconnectHandle } from "./commands/opens.js";
 import { beginOperation, endOperation, noteFailover, notePauses } from "./commands/operations.js";
@@ -49,6 +50,8 @@ const HANDLERS: Handlers = {
   initCluster,
   registerNode,
   nodeDown,
+  revokeNodeLease,
+  reinstateNodeLease,
   continueTakeover,
   scheduleNode,
   removeNode,

@@ -17,6 +17,8 @@ export const EventKind = {
   nodeDown: "node-down",
   /** Cordoned, draining or neither, as the record says. */
   nodeCordoned: "node-cordoned",
+  /** The log has revoked or reinstated the lease of a file node (`node_record`). */
+  nodeLease: "node-lease",
   nodeLeft: "node-left",
   sessionOpened: "session-opened",
   sessionConnected: "session-connected",

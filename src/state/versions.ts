@@ -125,10 +125,12 @@ const FEATURES = {
   /** A lock that was parked is granted only after its own node has drained conflicting I/O too. */
   parkedLockDrains: 11,
 
-  /** An entry clears the revocations of a node lease that no majority shares. */
-  reinstatedLeases: 12,
   /** A share definition may have `newFileMode`. */
   newFileModes: 12,
+  /** Entries revoke a node lease, and clear the revocations that no majority shares. */
+  leaseEpochs: 12,
+  /** Members report their links and disks to each other. */
+  peerReports: 12,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -23,9 +23,14 @@ export class Revocations {
     this.#byNode = new Map(stored.map((revocation) => [revocation.node, revocation]));
   }
 
-  isDurable(node: string, incarnation: number): boolean {
+  /** A revocation from before the node's present lease epoch is void. */
+  isDurable(node: string, incarnation: number, leaseEpoch = 0): boolean {
     const revocation = this.#byNode.get(node);
-    return revocation?.incarnation === incarnation && !this.#unsynced.has(revocation);
+    return (
+      revocation?.incarnation === incarnation &&
+      revocation.revision >= leaseEpoch &&
+      !this.#unsynced.has(revocation)
+    );
   }
 
   /** `onDurable` is not called for an outdated revocation, nor if the write fails, which stops the node. */
@@ -40,7 +45,10 @@ export class Revocations {
     });
   }
 
-  /** A new node may take the name of a removed one, and counts its incarnations from one again. */
+  /**
+   * A new node may take the name of a removed one, and counts its incarnations from one again. Below cluster version 12
+   * no lease epoch tells the two apart.
+   */
   registered(node: string, incarnation: number, revision: number): void {
     const revocation = this.#byNode.get(node);
     if (revocation?.incarnation !== incarnation || revocation.revision >= revision) return;

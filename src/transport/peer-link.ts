@@ -43,6 +43,9 @@ export interface LinkEvents {
 
 const LINK = services.Peer["Link"] as MethodDefinition<v1.IPeerFrame, v1.IPeerWelcome>;
 
+/** They end with the link, or a member that was removed would raise alerts for ever. */
+const PEER_GAUGES = ["peer_connected", "peer_cut_off", "peer_lag_seconds"];
+
 /** What a handshake is rejected with. */
 const REJECTIONS = new Set<ErrorCode>([
   ErrorCode.INVALID_ARGUMENT,
@@ -134,7 +137,7 @@ export class PeerLink {
     while (this.#connected && !this.#congested && !this.#queue.empty)
       this.#stream?.write(this.#queue.take().frame);
     this.#drop(reason, true);
-    this.#context.meter.forget?.("peer_connected", this.#labels);
+    for (const gauge of PEER_GAUGES) this.#context.meter.forget?.(gauge, this.#labels);
   }
 
   #dial(): void {

@@ -3,15 +3,28 @@ export const MEMBERS_EVERY_MS = 2000;
 /** Heartbeats whose answers still count. */
 const HEARTBEATS_KEPT = 64;
 
+/** The grants in one configuration. */
+interface Grants {
+  readonly voters: number;
+  /** By coordinator: when the latest heartbeat that it has granted was sent. */
+  readonly sentMs: Map<string, number>;
+}
+
 /**
  * Until when a node holds its lease, from the responses of coordinators. A lease runs from the moment at which a heartbeat
  * was sent, never from its response: the promise may have been given right after the sending (guarantees.md).
+ *
+ * A grant names the voters of its coordinator's configuration, and counts only towards a majority of those. So members that
+ * have missed different membership changes never add up to a lease. A grant of an older program names none, and counts in
+ * every configuration.
  */
 export class LeaseTerm {
   private members: readonly string[] = [];
   private readonly sentMs = new Map<number, number>();
-  private readonly grantedMs = new Map<string, number>();
-  private readonly rejected = new Set<string>();
+  /** By the voters that the grants name, joined; those that name none are under the empty string. */
+  private readonly grants = new Map<string, Grants>();
+  /** By coordinator: the latest heartbeat that it has rejected, unless it has granted a later one. */
+  private readonly rejected = new Map<string, number>();
   private readonly reports = new Map<string, { readonly sequence: number; readonly voters: number }>();
   private majority = Number.POSITIVE_INFINITY;
   private endMs = Number.NEGATIVE_INFINITY;
@@ -54,20 +67,26 @@ export class LeaseTerm {
     return this.sequence;
   }
 
-  granted(coordinator: string, sequence: number): void {
+  granted(coordinator: string, sequence: number, voters: readonly number[] = []): void {
     const sent = this.sentMs.get(sequence);
-    if (sent === undefined || sent <= (this.grantedMs.get(coordinator) ?? Number.NEGATIVE_INFINITY)) return;
-    this.grantedMs.set(coordinator, sent);
+    if (sent === undefined) return;
+    if (sequence > (this.rejected.get(coordinator) ?? 0)) this.rejected.delete(coordinator);
+    const grants = this.grants.get(voters.join()) ?? {
+      voters: voters.length,
+      sentMs: new Map<string, number>(),
+    };
+    this.grants.set(voters.join(), grants);
+    grants.sentMs.set(coordinator, Math.max(sent, grants.sentMs.get(coordinator) ?? sent));
     this.compute();
   }
 
   /**
-   * This coordinator gives this incarnation no lease any more. Answers how many reject by now. "by a majority": the others
+   * This coordinator gives this incarnation no lease for now. Returns how many reject by now. "by a majority": the others
    * are too few for a lease. "by nobody": the response was to an earlier incarnation, or from no member.
    */
   refusedBy(coordinator: string, sequence: number): "by nobody" | "by some" | "by a majority" {
     if (!this.sentMs.has(sequence)) return "by nobody";
-    this.rejected.add(coordinator);
+    this.rejected.set(coordinator, sequence);
     const rejecting = this.members.filter((member) => this.rejected.has(member)).length;
     if (rejecting === 0) return "by nobody";
     return this.members.length - rejecting < this.majority ? "by a majority" : "by some";
@@ -85,9 +104,14 @@ export class LeaseTerm {
   }
 
   private compute(): void {
-    const sent = this.members.map((member) => this.grantedMs.get(member) ?? Number.NEGATIVE_INFINITY);
-    sent.sort((a, b) => b - a);
-    const oldestOfMajority = sent[this.majority - 1] ?? Number.NEGATIVE_INFINITY;
-    this.endMs = oldestOfMajority + this.leaseMs - this.marginMs;
+    const unnamed = this.grants.get("")?.sentMs;
+    const oldestOfMajority = ({ voters, sentMs }: Grants): number => {
+      const sent = this.members.map((member) =>
+        Math.max(sentMs.get(member) ?? -Infinity, unnamed?.get(member) ?? -Infinity),
+      );
+      const majority = voters === 0 ? this.majority : Math.floor(voters / 2) + 1;
+      return sent.sort((a, b) => b - a)[majority - 1] ?? -Infinity;
+    };
+    this.endMs = Math.max(...[...this.grants.values()].map(oldestOfMajority)) + this.leaseMs - this.marginMs;
   }
 }

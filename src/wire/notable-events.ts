@@ -11,6 +11,7 @@ export const NOTABLE_KINDS: readonly string[] = [
   "virtual-ip",
   "node-up",
   "node-down",
+  "node-lease",
   "node-left",
   "node-cordoned",
   "session-expired",

@@ -29,6 +29,7 @@ const up = (name: string, incarnation = 1): v1.INodeRecord => ({
   name,
   incarnation,
   status: v1.NodeStatus.NODE_UP,
+  leaseEpoch: 0,
 });
 const beat = (node: string, incarnation = 1, leaseMs = 1000) => ({ node, incarnation, sequence: 1, leaseMs });
 
@@ -84,7 +85,7 @@ describe("lease promises", () => {
     assert.deepEqual(promises.revoked(), []);
     assert.equal(promises.ended("a", secretOf("of a")), null);
     assert.deepEqual(
-      promises.revoked(false).map((r) => [r.node, r.processEnded]),
+      promises.standing().map((r) => [r.node, r.processEnded]),
       [["a", true]],
     );
     assert.equal(promises.heartbeat(withDigest("a", "of a"), 3).error?.code, ErrorCode.LEASE_LOST);
@@ -243,6 +244,7 @@ describe("failure detector", () => {
       state: () => view,
       conf: () => voters,
       ready,
+      mayReinstate: () => false,
       propose: (command) => {
         if (command.nodeDown) proposed.push(command.nodeDown);
         return Promise.resolve(response);

@@ -16,6 +16,10 @@ describe("takeover", () => {
     await house.cluster.world.pass(3_000);
     const leader = await house.cluster.ready();
     house.kill(leader.raftId);
+    await house.cluster.ready();
+    // A node whose member stays away does not follow the log, and would lose its lease for that.
+    await house.cluster.start(leader.raftId);
+    house.coordinate(leader.raftId);
     await house.cluster.world.pass(5_000);
     for (const node of house.state().nodes())
       assert.equal(node.status, v1.NodeStatus.NODE_UP, node.name ?? "");

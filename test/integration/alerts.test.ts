@@ -8,6 +8,7 @@ import { useTls } from "../../src/admin/endpoint.js";
 import { askAny, askInTurn } from "../../src/admin/ask.js";
 import { Authority } from "../../src/cli/certs/authority.js";
 import { connect } from "../../src/client/index.js";
+import { v1 } from "../../src/wire/index.js";
 import { createDisk, type TestDisk } from "../chaos/disks.js";
 import { freePorts, TestCluster, until } from "./cluster.js";
 
@@ -159,6 +160,22 @@ scrape_configs: [{ job_name: holdfast, static_configs: [{ targets: ${targets} }]
     await Promise.all([work, disturbed]);
     await session.close();
 
+    // During a pause the leader writes the time into the log each second.
+    await disk?.freeze();
+    await fires("HoldfastNodeLags").finally(() => disk?.thaw());
+
+    await askInTurn({ endpoints, timeoutMs: WITHIN_MS }, "PauseTakeovers", {});
+    for (let failovers = 0; failovers < 3; failovers++) {
+      await cluster.kill("n3");
+      await until("n3 is down", WITHIN_MS, async () => {
+        const { nodes } = await askAny({ endpoints, timeoutMs: WITHIN_MS }, "ListNodes", {});
+        return nodes.some(({ name, status }) => name === "n3" && status === v1.NodeStatus.NODE_DOWN);
+      });
+      cluster.startNode("n3");
+      await cluster.untilReady();
+    }
+    await fires("HoldfastRepeatedFailovers");
+
     await disk?.fill(0);
     await fires("HoldfastDiskFull");
     await disk?.unfill();
@@ -180,7 +197,6 @@ scrape_configs: [{ job_name: holdfast, static_configs: [{ targets: ${targets} }]
     const endpoints = cluster.endpoints.split(",");
     for (const { name } of cluster.nodes) if (!cluster.isRunning(name)) cluster.startNode(name);
     await cluster.untilReady();
-    await askInTurn({ endpoints, timeoutMs: WITHIN_MS }, "PauseTakeovers", {});
     // Some panels are of the latest failover.
     await cluster.kill("n3");
     const expressions: string[] = [];

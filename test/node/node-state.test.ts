@@ -16,7 +16,14 @@ function leaderless(more: Partial<NodeView>): NodeView {
       errors: [NO_LEADER],
     }),
     leader: () => NOBODY,
-    state: { cluster: () => ({}), members: () => [], users: () => [], sessionCountOf: () => 0 },
+    health: () => ({ cutOffFrom: [], lags: [] }),
+    state: {
+      cluster: () => ({}),
+      members: () => [],
+      users: () => [],
+      failovers: () => [],
+      sessionCountOf: () => 0,
+    },
     clusterTimeMs: () => 0,
   };
   return {

@@ -1,7 +1,7 @@
 import { randomUUID } from "node:crypto";
 import type { v1 } from "../../wire/index.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import { askAny, askInTurn, pages, REPEAT_AFTER_MS } from "../../admin/ask.js";
+import { askAny, askFirst, askInTurn, pages, REPEAT_AFTER_MS } from "../../admin/ask.js";
 import { addressNote } from "../../wire/follows-address.js";
 import { limits } from "../../wire/limits.js";
 import { usageError, type CliContext } from "../context.js";
@@ -58,10 +58,16 @@ export async function transfer(
   };
   if (options.handle !== undefined) request.handleId = await fullHandle(context, options.handle, "--handle");
   if (options.dryRun === true) return showPlan(context, request);
+  const say = (notes: readonly string[]) => notes.forEach((note) => context.say(`note: ${printable(note)}`));
+  if (request.force) {
+    // The node that is to lose its sessions may be the first endpoint, and each further call would wait for it again.
+    const { address, value } = await askFirst(context, "PlanTransfer", request);
+    context = { ...context, endpoints: [...new Set([address, ...context.endpoints])] };
+    say(value.notes);
+  }
   const begun = await askInTurn(context, "Transfer", request, REPEAT_AFTER_MS);
   // The operation runs, whether or not the note can be had.
-  for (const note of await noteOf(context, request, begun.items).catch(() => []))
-    context.say(`note: ${note}`);
+  if (!request.force) say(await noteOf(context, request, begun.items).catch(() => []));
   const operation = begun.id;
   if (options.async === true) {
     printResponse(context, { kind: "Operation", operation, state: begun.state }, operation);

@@ -91,6 +91,8 @@ export class LeaseKeeper implements NodeLease {
   private lateInARow = 0;
   private renewing = false;
   private coordinators: readonly string[] = [];
+  /** As the own coordinator's latest grant has named them. */
+  private voters = "";
   private stopped = false;
   private stall: Stall | null = null;
 
@@ -266,18 +268,25 @@ export class LeaseKeeper implements NodeLease {
     if (this.renewing || this.stopped) return;
     if (this.stall !== null && (response.sequence ?? 0) >= this.stall.fromSequence && !response.stalledToo)
       this.stall.isOwn = true;
+    if (response.granted && coordinator === this.env.node.name)
+      this.followVoters(response.voters?.join() ?? "");
     this.term.reported(coordinator, response.sequence ?? 0, response.coordinators ?? 0);
-    if (response.granted) this.term.granted(coordinator, response.sequence ?? 0);
+    if (response.granted) this.term.granted(coordinator, response.sequence ?? 0, response.voters ?? []);
     else if (response.error?.code === ErrorCode.LEASE_LOST) {
       const rejected = this.term.refusedBy(coordinator, response.sequence ?? 0);
-      if (rejected === "by a majority" || (rejected === "by some" && this.leftMs() <= 0)) this.renew();
+      const isStuck = rejected === "by some" && !response.reinstatable && this.leftMs() <= 0;
+      if (rejected === "by a majority" || isStuck) this.renew();
     }
   }
 
-  // No majority will grant this incarnation a lease again: its sessions have moved or soon will. Or it is up
-  // but cannot hold its lease: one of three coordinators revoked it during a stall, which is permanent, and
-  // then another fails. No majority declares it down or grants a lease, and its sessions would wait for the
-  // failed coordinator's return.
+  /** The lease may need a new voter's grant before the members would be read again. */
+  private followVoters(voters: string): void {
+    if (voters !== this.voters) void this.loadMembers();
+    this.voters = voters;
+  }
+
+  // No majority will grant this incarnation a lease again: its sessions have moved or soon will. Below cluster
+  // version 12 nothing clears a minority's revocation, so a node that needs that grant has to register again too.
   private renew(): void {
     this.renewing = true;
     this.env.runtime.log.warn(

@@ -91,6 +91,9 @@ function registerSuccessor(tx: Tx, node: NodeRow, given: v1.INodeRecord): v1.ICo
       ErrorCode.NOT_READY,
       `incarnation ${node.r.incarnation} of node ${node.r.name} is being fenced; the next one registers after that`,
     );
+  // The successor would inherit the sessions that the revocation is meant to move.
+  if (node.up && node.r.revokedFor !== "")
+    return fail(ErrorCode.NOT_READY, `node ${node.r.name} registers again once its sessions have moved`);
   const wasUp = node.up;
   endTakeover(tx, node);
   update(node, given);
@@ -115,6 +118,8 @@ function update(node: NodeRow, given: v1.INodeRecord): void {
 
 function nodeUp(tx: Tx, node: NodeRow): void {
   node.r.status = v1.NodeStatus.NODE_UP;
+  node.r.leaseEpoch = tx.has("leaseEpochs") ? tx.revision : 0;
+  node.r.revokedFor = "";
   node.r.changedRevision = tx.revision;
   if (!node.r.cordoned && !node.r.draining) node.r.reason = "";
   tx.store.touch(node);
@@ -175,6 +180,8 @@ export function nodeDown(tx: Tx, command: Decoded<v1.INodeDown>): v1.ICommandRes
     );
   if (!node.up)
     return fail(ErrorCode.NO_CHANGE, `incarnation ${node.r.incarnation} of ${name} is down already`);
+  if (command.nodeRevision !== 0 && command.nodeRevision < node.r.leaseEpoch)
+    return fail(ErrorCode.PRECONDITION_FAILED, `the lease of node ${name} was reinstated meanwhile`);
   if (command.beginFence && tx.has("recordedFences")) {
     node.r.fencing = true;
     node.r.changedRevision = tx.revision;

@@ -1,0 +1,134 @@
+/**
+ * Raft shows a leader its followers, and shows a follower only the leader. So each member also reports to every other one
+ * whom it hears, how far it has applied, and how fast its disk is. From that, a leader finds a better one (succession.ts)
+ * and the members that lag, and every member can name a broken link. Safety rests on none of it.
+ *
+ * Durations are counted in rounds of reports. A member whose own event loop is late therefore accuses nobody sooner.
+ */
+import type { RaftId } from "../raft/index.js";
+import { supports } from "../state/index.js";
+import type { v1 } from "../wire/index.js";
+import type { Lag } from "./api.js";
+import type { Member } from "./member.js";
+import { PeerHealth } from "./member-state.js";
+import { membersOf, nameOf } from "./membership.js";
+
+const ROUND_MS = 250;
+/** A peer that has sent nothing for so many rounds is not heard. */
+const SILENT_ROUNDS = 4;
+/** Members notice a start or a death a moment apart. A difference that lasts so many rounds has another cause. */
+export const LASTING_ROUNDS = 3;
+/** A disk is slow if a write takes this long, and so many times as long as on the fastest disk of the cluster. */
+export const SLOW_DISK_MS = 200;
+const SLOW_DISK_FACTOR = 4;
+/** A write that has been in flight for so long says more about the disk than those that have ended. */
+export const DISK_STALL_MS = 1_000;
+
+export function heardFrom({ reports }: Member, from: RaftId): void {
+  const peer = reports.peers.get(from);
+  if (peer !== undefined) peer.silentRounds = 0;
+}
+
+export function reportReceived({ reports }: Member, from: RaftId, report: v1.IPeerReport): void {
+  const peer = reports.peers.get(from);
+  if (peer !== undefined) peer.report = report;
+}
+
+/** Called at each tick. True if a round has passed. */
+export function exchangeReports(member: Member, nowMs: number): boolean {
+  const { reports, raftId, position, transport } = member;
+  // An older program ends the link at a frame that it does not know.
+  if (nowMs < reports.dueMs || !supports(member.machine.cluster(), "peerReports")) return false;
+  reports.dueMs = (nowMs - reports.dueMs < ROUND_MS ? reports.dueMs : nowMs) + ROUND_MS;
+  const ids = [...membersOf(position.confState)].filter((id) => id !== raftId);
+  reports.peers = new Map(ids.map((id) => [id, reports.peers.get(id) ?? new PeerHealth()]));
+  for (const peer of reports.peers.values()) peer.silentRounds++;
+  for (const [id, peer] of reports.peers) countRound(member, id, peer);
+  const report = ownReport(member);
+  for (const id of ids) if (member.connected.has(id)) transport.send(id, { report });
+  transport.flush();
+  return true;
+}
+
+function countRound(member: Member, id: RaftId, peer: PeerHealth): void {
+  const { role, position } = member;
+  const isCutOff = !isHeard(peer) && heardReports(member).some(({ hears }) => hears?.includes(id));
+  peer.cutOffRounds = isCutOff ? peer.cutOffRounds + 1 : 0;
+  const follows = isLinked(member, peer) && (peer.report.applied ?? 0) >= peer.awaitedIndex;
+  if (follows || !role.ready) {
+    peer.awaitedIndex = position.index;
+    peer.lagRounds = 0;
+  } else peer.lagRounds++;
+  peer.faultRounds = peer.lagRounds > 0 && faultOf(member, peer) !== null ? peer.faultRounds + 1 : 0;
+}
+
+export function ownReport(member: Member): v1.IPeerReport {
+  const peers = [...member.reports.peers];
+  return {
+    hears: peers.filter(([, peer]) => isHeard(peer)).map(([id]) => id),
+    links: peers.filter(([, peer]) => isLinked(member, peer)).length,
+    applied: member.position.index,
+    diskMs: Math.round(Math.max(member.fitness.disk.ms, hungMs(member))),
+  };
+}
+
+/** A snapshot is installed in many writes, of which the storage has only one in flight. */
+function hungMs({ fitness, storage, clock }: Member): number {
+  const pendingMs = Math.min(fitness.disk.pendingMs(clock.monotonicMs()), storage.oldestPendingSyncMs());
+  return pendingMs >= DISK_STALL_MS ? pendingMs : 0;
+}
+
+function isHeard(peer: PeerHealth): boolean {
+  return peer.silentRounds <= SILENT_ROUNDS;
+}
+
+/** Frames pass in both directions. A peer that has not reported yet gets the benefit of the doubt. */
+function isLinked({ raftId }: Member, peer: PeerHealth): boolean {
+  return isHeard(peer) && peer.report.hears?.includes(raftId) !== false;
+}
+
+function heardReports({ reports }: Member): v1.IPeerReport[] {
+  return [...reports.peers.values()].filter(isHeard).map(({ report }) => report);
+}
+
+/** Where all disks are slow, none is: nothing would be gained by moving away from one. */
+export function isSlowDisk(member: Member, diskMs: number): boolean {
+  if (diskMs < SLOW_DISK_MS) return false;
+  const all = [ownReport(member), ...heardReports(member)];
+  return diskMs > SLOW_DISK_FACTOR * Math.min(...all.map((report) => report.diskMs ?? Infinity));
+}
+
+function faultOf(member: Member, peer: PeerHealth): Lag["fault"] {
+  if (!isLinked(member, peer)) return "link";
+  return isSlowDisk(member, peer.report.diskMs ?? 0) ? "disk" : null;
+}
+
+/** The members that lag behind this one; none unless it leads. */
+export function lagsOf(member: Member): Lag[] {
+  if (!member.role.ready) return [];
+  return [...member.reports.peers]
+    .filter(([, { lagRounds }]) => lagRounds > 0)
+    .map(([id, peer]) => ({
+      name: nameOf(member, id),
+      forMs: peer.lagRounds * ROUND_MS,
+      fault: faultOf(member, peer),
+      faultForMs: peer.faultRounds * ROUND_MS,
+    }));
+}
+
+/** The names of the members that others hear, and this one does not. */
+export function cutOffPeers(member: Member): string[] {
+  const peers = [...member.reports.peers].filter(([, peer]) => peer.cutOffRounds > LASTING_ROUNDS);
+  return peers.map(([id]) => nameOf(member, id));
+}
+
+/** True if this member has peers, and hears none of them. */
+export function isIsolated(member: Member): boolean {
+  return member.reports.peers.size > 0 && heardReports(member).length === 0;
+}
+
+/** True while this member's disk is too slow for it to follow the log. */
+export function hasStalledDisk(member: Member): boolean {
+  const diskMs = member.fitness.disk.currentMs(member.clock.monotonicMs());
+  return diskMs >= DISK_STALL_MS && isSlowDisk(member, diskMs);
+}

@@ -1,0 +1,236 @@
+import assert from "node:assert/strict";
+import { Transfers } from "../../src/coordinator/index.js";
+import { faultWarnings, linkProblems } from "../../src/node/partial-faults.js";
+import { ErrorCode } from "../../src/wire/errors.js";
+import { conf, memberRecord } from "../replica/cluster.js";
+import { LeaseCluster } from "./lease-cluster.js";
+
+describe("one broken link of the leader", () => {
+  for (const direction of ["from it", "to it", "both ways"])
+    it(`moves leadership once, and costs no lease: ${direction}`, async () => {
+      const [hosts, leader, far, middle] = await LeaseCluster.start();
+      const { term } = hosts.leader.leader();
+      if (direction !== "to it") hosts.breakLink(leader, far);
+      if (direction !== "from it") hosts.breakLink(far, leader);
+      await hosts.work(3_000);
+      assert.equal(hosts.leader.raftId, middle);
+      await hosts.work(12_000);
+      const named = () =>
+        [leader, far, middle].flatMap((id) => linkProblems(hosts.cluster.replica(id), `n${id}`));
+      const link = (from: number, to: number) =>
+        `the link from n${from} to n${to} is broken: other members hear n${from}`;
+      assert.deepEqual(named(), [
+        ...(direction === "from it" ? [] : [link(far, leader)]),
+        ...(direction === "to it" ? [] : [link(leader, far)]),
+      ]);
+      hosts.heal();
+      await hosts.work(2_000);
+      assert.deepEqual([hosts.leader.leader().term, [...hosts.lapsed], named()], [term + 1, [], []]);
+    });
+
+  it("is not what a dead member is", async () => {
+    const [hosts, leader, dead] = await LeaseCluster.start();
+    hosts.kill(dead);
+    await hosts.work(6_000);
+    assert.deepEqual([hosts.leader.raftId, linkProblems(hosts.leader, `n${leader}`)], [leader, []]);
+  });
+});
+
+describe("a node that cannot follow the log", () => {
+  for (const role of ["follower", "leader"])
+    it(`gives up its lease without a fence, and returns: the hung disk of a ${role}`, async () => {
+      const [hosts, leader, follower] = await LeaseCluster.start();
+      const ill = role === "leader" ? leader : follower;
+      hosts.disk(ill).hung = true;
+      await hosts.work(7_000);
+      assert.ok(hosts.isDown(ill));
+      assert.match(faultWarnings(hosts.leader, "").join(), new RegExp(`^n${ill} lags .*: its log disk`));
+      hosts.disk(ill).resume();
+      await hosts.work(2_000);
+      assert.ok(hosts.keeper(ill).leftMs() > 0);
+      assert.deepEqual([hosts.fenced, [...hosts.lapsed], faultWarnings(hosts.leader, "")], [[], [ill], []]);
+    });
+
+  it("stays out for as long as its disk is too slow", async () => {
+    const [hosts, , ill] = await LeaseCluster.start();
+    hosts.disk(ill).syncMs = 2_500;
+    await hosts.work(60_000);
+    assert.deepEqual([hosts.isDown(ill), [...hosts.leader.state.failovers()].length], [true, 1]);
+    hosts.disk(ill).syncMs = 1;
+    await hosts.work(5_000);
+    assert.ok(hosts.keeper(ill).leftMs() > 0);
+  });
+
+  it("is declared down although its heartbeats arrive, if it hears no member", async () => {
+    const [hosts, leader, deaf, other] = await LeaseCluster.start();
+    for (const from of [leader, other]) hosts.breakLink(from, deaf);
+    await hosts.work(7_000);
+    assert.ok(hosts.isDown(deaf));
+    assert.deepEqual(linkProblems(hosts.cluster.replica(deaf), "it"), [
+      "it receives nothing from any other member",
+    ]);
+  });
+});
+
+describe("no node loses its lease", () => {
+  it("when the leader's disk is slow: leadership moves, once", async () => {
+    const [hosts, leader] = await LeaseCluster.start();
+    const { term } = hosts.leader.leader();
+    hosts.disk(leader).syncMs = 400;
+    await hosts.work(20_000);
+    assert.deepEqual([hosts.leader.leader().term, [...hosts.lapsed]], [term + 1, []]);
+    assert.match(faultWarnings(hosts.cluster.replica(leader), "").join(), /^a write to its log takes/);
+  });
+
+  it("when all disks are slow, and leadership stays", async () => {
+    const [hosts] = await LeaseCluster.start();
+    const { term } = hosts.leader.leader();
+    for (const id of [1, 2, 3]) hosts.disk(id).syncMs = 400;
+    await hosts.work(15_000);
+    assert.deepEqual([hosts.leader.leader().term, [...hosts.lapsed]], [term, []]);
+  });
+
+  it("when two hung disks cost the quorum", async () => {
+    const [hosts, , ...followers] = await LeaseCluster.start();
+    for (const id of followers) hosts.disk(id).hung = true;
+    await hosts.work(10_000);
+    for (const id of followers) hosts.disk(id).resume();
+    await hosts.work(5_000);
+    assert.deepEqual([...hosts.lapsed], []);
+  });
+});
+
+describe("a minority's revocation", () => {
+  it("is named while it stands, and then cleared, so that the node outlasts the death of another", async () => {
+    const [hosts, leader, a, b] = await LeaseCluster.start();
+    hosts.cut(a, b);
+    await hosts.work(5_000);
+    assert.match(hosts.coordinators.get(a)?.warnings().join() ?? "", new RegExp(`^it grants n${b} no lease`));
+    hosts.heal();
+    await hosts.work(1_000);
+    assert.deepEqual(hosts.coordinators.get(a)?.warnings(), []);
+    hosts.kill(leader);
+    await hosts.work(4_000);
+    assert.deepEqual([...hosts.lapsed], []);
+  });
+
+  for (const [newestLevel, incarnation] of [
+    [11, 2],
+    [12, 1],
+  ] as const)
+    it(`that stands when the leader dies leads to incarnation ${incarnation} at cluster version ${newestLevel}`, async () => {
+      const [hosts, leader, a, b] = await LeaseCluster.start({ newestLevel });
+      hosts.breakLink(a, b);
+      await hosts.work(2_000);
+      hosts.kill(leader);
+      await hosts.work(1_000);
+      hosts.heal();
+      await hosts.work(2_000);
+      assert.deepEqual([hosts.keeper(a).incarnation, hosts.keeper(a).leftMs() > 0], [incarnation, true]);
+    });
+
+  it("counts for no NodeDown and no fence once it is cleared, and is not cleared after a fence has begun", async () => {
+    const [hosts] = await LeaseCluster.start();
+    const node = { node: "n1", incarnation: 1 };
+    const revision = () => hosts.leader.state.node("n1")?.changedRevision ?? 0;
+    const nodeRevision = revision();
+    await hosts.propose({ reinstateNodeLease: node });
+    for (const beginFence of [false, true])
+      assert.equal(
+        (await hosts.propose({ nodeDown: { ...node, nodeRevision, beginFence } })).error?.code,
+        ErrorCode.PRECONDITION_FAILED,
+      );
+    assert.ifError(
+      (await hosts.propose({ nodeDown: { ...node, nodeRevision: revision(), beginFence: true } })).error,
+    );
+    assert.equal(
+      (await hosts.propose({ reinstateNodeLease: node })).error?.code,
+      ErrorCode.PRECONDITION_FAILED,
+    );
+  });
+
+  it("does not pass to a new node of that name at a member that catches up by a snapshot", async () => {
+    const [hosts, leader, late, other] = await LeaseCluster.start({
+      compactEntries: 8,
+      compactKeepEntries: 1,
+    });
+    const node = { name: "n9", incarnation: 1, grpcAddress: "a:1", foreign: true };
+    await hosts.propose({ registerNode: { node } });
+    await hosts.work(3_000);
+    for (const id of [leader, other]) hosts.cut(late, id);
+    for (const command of [
+      { removeNode: { node: "n9" } },
+      { registerNode: { node } },
+      { pauseTakeovers: { forMs: 60_000 } },
+    ])
+      assert.ifError((await hosts.propose(command)).error);
+    await hosts.work(3_000);
+    hosts.heal();
+    await hosts.work(1_000);
+    assert.ok(hosts.cluster.network.snapshots > 0);
+    assert.ok(
+      hosts.coordinators.get(late)?.heartbeat({ node: "n9", incarnation: 1, leaseMs: 1_000 }).granted,
+    );
+  });
+});
+
+describe("a grant", () => {
+  it("of a removed member keeps no node alive that has missed two membership changes", async () => {
+    const [hosts, leader, stale, removed] = await LeaseCluster.start();
+    const change = async (action: "add-learner" | "promote" | "remove", id: number) =>
+      assert.ifError(
+        await hosts.cluster.world.settled(hosts.leader.changeMembers({ action, member: memberRecord(id) })),
+      );
+    await hosts.cluster.add(4, conf());
+    hosts.coordinate(4);
+    await change("add-learner", 4);
+    await hosts.work(1_000);
+    for (const id of [leader, 4]) hosts.cut(stale, id);
+    await change("promote", 4);
+    await change("remove", removed);
+    await hosts.work(10_000);
+    assert.deepEqual([hosts.isDown(stale), hosts.lapsed.has(leader)], [true, false]);
+  });
+});
+
+describe("a forced transfer from an owner that renews its lease and releases nothing", () => {
+  for (const obstacle of ["nothing else", "a pause of failovers", "an ordinary transfer"])
+    it(`names the other sessions, revokes the lease and succeeds, with ${obstacle} in its way`, async () => {
+      const [hosts, , owner, target] = await LeaseCluster.start();
+      const { world } = hosts.cluster;
+      const transfers = new Transfers({
+        runtime: world.runtime(700),
+        replica: hosts.leader,
+        leaseLeftMs: () => 1_000,
+      });
+      const open = async (client: number) => {
+        const bytes = Buffer.alloc(16, client);
+        const openSession = {
+          clientGuid: bytes,
+          resumeToken: bytes,
+          principal: "p",
+          timeoutMs: 60_000,
+          node: `n${owner}`,
+          nodeIncarnation: 1,
+        };
+        return (await hosts.propose({ openSession })).session?.id ?? 0;
+      };
+      const [sessionId, bystander] = [await open(1), await open(2)];
+      const request = { sessionId, to: `n${target}`, force: true, reason: "it hangs", operationId: "forced" };
+      if (obstacle === "a pause of failovers") await hosts.propose({ pauseTakeovers: { forMs: 60_000 } });
+      if (obstacle === "an ordinary transfer")
+        await world.settled(transfers.begin({ sessionId, to: request.to }));
+      await hosts.work(200);
+      const { notes } = await world.settled(transfers.plan(request));
+      assert.match(notes?.at(-1) ?? "", new RegExp(`its lease is revoked.*also moves session ${bystander}$`));
+      await world.settled(transfers.begin(request));
+      await hosts.work(3_000);
+      const { state } = hosts.leader;
+      assert.equal([...state.operations()].find(({ id }) => id === "forced")?.state, "done");
+      assert.deepEqual(
+        [state.session(sessionId)?.owner, hosts.fenced, [...hosts.lapsed]],
+        [request.to, [], [owner]],
+      );
+      assert.notEqual(state.session(bystander)?.owner, `n${owner}`);
+    });
+});
