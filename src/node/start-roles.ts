@@ -151,7 +151,7 @@ export async function startRoles(parts: RoleParts, grpc: GrpcServer): Promise<Ro
       withheld: () => "",
       shareDoubts: fenceProblems,
       stuckOperations: () => [],
-      warnings: () => [],
+      warnings: () => coordinator.warnings(),
       notes: () => [],
       shareStates: () => [],
       shareSpace: async () => [],
@@ -220,11 +220,11 @@ async function startFileNode(parts: FileNodeParts, grpc: GrpcServer, role: Coord
     },
     unserved: () => served.unserved,
     inUse: () => fileNode.core.sessions.size > 0,
-    onRegistered() {
+    async onRegistered() {
       // It serves from here on, so its watchdog has to know whom to tell of its end.
       parts.watchdogClient.begin();
       served.follow();
-      return fileNode.start();
+      await Promise.all([fileNode.start(), refuseClients(false)]);
     },
   });
   if (fence !== null) fence.lease = lease;
@@ -298,7 +298,16 @@ async function startFileNode(parts: FileNodeParts, grpc: GrpcServer, role: Coord
     users,
     domain,
   });
-  lease.onLost(() => protocols.forEach((protocol) => protocol.abandon?.()));
+  // A request that this host acknowledges without an incarnation gets no response once the virtual IP has left, and
+  // its client waits for a timeout of its own. A refused client tries again at once. WebDAV responds with 503.
+  const refuseClients = (refuses: boolean) =>
+    Promise.all(
+      listeners.filter(({ protocol }) => protocol !== "WebDAV").map((listener) => listener.refuse(refuses)),
+    );
+  lease.onLost(() => {
+    void refuseClients(true);
+    for (const protocol of protocols) protocol.abandon?.();
+  });
   return {
     coordinator,
     transfers,
@@ -333,6 +342,7 @@ async function startFileNode(parts: FileNodeParts, grpc: GrpcServer, role: Coord
     stuckOperations: () => stuckEffects(fileNode.core).problems,
     notes: () => fence?.notes() ?? [],
     warnings: () => [
+      ...coordinator.warnings(),
       ...(fence?.warnings() ?? []),
       ...rights.warnings,
       ...snapshots.warnings(config.shares),

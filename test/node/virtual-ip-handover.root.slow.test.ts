@@ -42,6 +42,7 @@ describe("the handover of a virtual IP", function () {
     const released: (() => void)[] = [];
     let [planned, nowMs] = ["n1", 0];
     const holder = new AddressHolder({
+      isCutOffFrom: () => false,
       node: "n1",
       addresses: [LEAVING, STAYING],
       runtime: { scheduler: realScheduler, clock: { monotonicMs: () => nowMs }, log: { info() {} } },

@@ -10,6 +10,7 @@ export class ClientListener implements Listener {
   private readonly sockets = new Map<Socket, string>();
   private onConnection: ((socket: Socket) => void) | null = null;
   private hosts: readonly string[] | null = null;
+  private refuses = false;
   private binding: Promise<unknown> = Promise.resolve();
 
   constructor(
@@ -33,12 +34,18 @@ export class ClientListener implements Listener {
     return this.rebind();
   }
 
+  /** Refuses new connections at all addresses, or accepts them again. */
+  refuse(refuses: boolean): Promise<void> {
+    this.refuses = refuses;
+    return this.rebind();
+  }
+
   connectionsTo(host: string): Socket[] {
     return [...this.sockets].flatMap(([socket, reached]) => (reached === host ? [socket] : []));
   }
 
   private wanted(): string[] {
-    if (this.onConnection === null) return [];
+    if (this.onConnection === null || this.refuses) return [];
     const parsed = parseAddress(this.address);
     if (this.hosts === null || parsed === null || !isUnspecified(parsed.host)) return [this.address];
     return this.hosts.map((host) => `${host}:${parsed.port}`);

@@ -17,6 +17,8 @@ export interface HolderParts {
   readonly listeners: readonly ClientListener[];
   readonly protocols: readonly Pick<Protocol, "release">[];
   plan(): Pick<AddressPlan, "nodeOf" | "standbyOf">;
+  /** Whether other members hear this node, and the own one does not. */
+  isCutOffFrom(node: string): boolean;
 }
 
 /** Gives keepalived this host's priorities from the plan, and ends the connections to an address before it lets that go. */
@@ -100,6 +102,8 @@ export class AddressHolder {
     const { node } = this.parts;
     if (this.planned.get(address) === node || this.handovers.get(address) === "closing")
       return PRIORITY.planned;
+    // keepalived does not hear that host's advertisements either, and would take the address at any priority.
+    if (this.parts.isCutOffFrom(this.planned.get(address) ?? "")) return PRIORITY.never;
     return this.parts.plan().standbyOf(address) === node ? PRIORITY.standby : PRIORITY.other;
   }
 }

@@ -5,8 +5,9 @@ import { join } from "node:path";
 /**
  * What a node adds to its host's VRRP priority for one of several virtual IPs. The steps are larger than the 50 that a failed /readyz
  * takes away: hosts notice an election at different moments, and all addresses would go to the one that is ready first.
+ * `never` puts the VRRP instance into its FAULT state.
  */
-export const PRIORITY = { planned: 120, standby: 60, other: 0 } as const;
+export const PRIORITY = { planned: 120, standby: 60, other: 0, never: -254 } as const;
 
 /** In the data directory. keepalived tracks it. */
 export const priorityFile = (address: string): string => `priority-${address}`;

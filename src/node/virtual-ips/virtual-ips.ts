@@ -25,7 +25,7 @@ interface Parts extends Pick<HolderParts, "runtime" | "host" | "listeners" | "pr
   readonly replica: Replica;
 }
 
-/** A node's part in the virtual IPs. It only reports on a single one, which follows /readyz. */
+/** A node's part in the virtual IPs. With one, keepalived follows /readyz, and this class only reports whether the host has it. */
 export class VirtualIps {
   readonly planner: AddressPlanner;
   private readonly addresses: readonly string[];
@@ -35,9 +35,12 @@ export class VirtualIps {
     const { config, replica, runtime } = parts;
     const addresses = (this.addresses = virtualIpsIn(config));
     const plan = () => new AddressPlan(replica.state);
+    const isCutOffFrom = (node: string) => replica.health().cutOffFrom.includes(node);
     this.planner = new AddressPlanner(replica, runtime.clock, config.balanceVirtualIps === true);
     this.holder =
-      addresses.length > 1 ? new AddressHolder({ ...parts, node: config.name, addresses, plan }) : null;
+      addresses.length > 1
+        ? new AddressHolder({ ...parts, node: config.name, addresses, plan, isCutOffFrom })
+        : null;
   }
 
   /** Returns what stops it. A node without virtual IPs may lead, so each has a planner. */

@@ -35,6 +35,9 @@ export function smbProtocol(
     listener.close();
     await Promise.all([...sockets.keys()].map((connection) => connection.closeGracefully()));
   };
+  const endAll = () => {
+    for (const connection of sockets.keys()) connection.end();
+  };
   const drain = () => {
     server.draining = true;
     return closeAll();
@@ -66,9 +69,8 @@ export function smbProtocol(
     },
     prepareStop: () => void drain(),
     drain,
-    close() {
-      for (const connection of sockets.keys()) connection.end();
-    },
+    abandon: endAll,
+    close: endAll,
   };
 }
 
