@@ -318,6 +318,7 @@ export class Coordinator {
   warnings(): string[] {
     return this.promises
       .standing()
+      .filter(({ node }) => node !== this.config.name)
       .filter(({ heartbeatSilentMs }) => heartbeatSilentMs > LASTING_LEASES * this.config.leaseMs)
       .map(({ node }) => `it grants ${node} no lease until it hears that node's heartbeats again`);
   }

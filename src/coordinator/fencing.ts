@@ -200,7 +200,9 @@ export class Fencing {
     if (unanswered <= SILENT_ASKS) return false;
     const id = this.memberId(node);
     const { progress } = this.host.replica.status().raft;
-    const heard = draining > 0 || progress.some((peer) => peer.id === id && peer.answers);
+    // A node whose lease the log has revoked was sending heartbeats, and may soon be reached through another leader.
+    const wasAlive = Boolean(this.host.replica.state.node(node)?.revokedFor);
+    const heard = draining > 0 || wasAlive || progress.some((peer) => peer.id === id && peer.answers);
     return !heard || unanswered > this.host.config.leaseMs / ASK_MS;
   }
 

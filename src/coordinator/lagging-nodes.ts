@@ -1,8 +1,8 @@
 import type { Lag, Replica } from "../replica/index.js";
 import { v1 } from "../wire/index.js";
 
-/** Beyond one lease, so that a node which is dead or paused loses its lease first, and leadership has time to move. */
-const PATIENCE_MS = 2_000;
+/** It is added to one lease, so that a node which is dead or paused loses its lease first, and leadership has time to move. */
+const LAG_TIMEOUT_MS = 2_000;
 
 const CAUSES: Record<NonNullable<Lag["fault"]>, string> = {
   link: "it has no working link to the leader",
@@ -36,7 +36,7 @@ export class LaggingNodes {
     if (serving.length < 2) return;
     for (const { name, fault, faultForMs } of replica.health().lags) {
       const node = serving.find((each) => each.name === name);
-      if (!node || fault === null || faultForMs < leaseMs + PATIENCE_MS || !this.host.mayRevoke(name))
+      if (!node || fault === null || faultForMs < leaseMs + LAG_TIMEOUT_MS || !this.host.mayRevoke(name))
         continue;
       this.isProposing = true;
       const revokeNodeLease = { node: name, incarnation: node.incarnation, cause: CAUSES[fault] };

@@ -16,7 +16,7 @@ import { quoted } from "../wire/shell.js";
 /** Moves of the past from which the freeze of the next one is expected. */
 const HISTORY_MAX = 100;
 /** In a forced transfer, an owner has this long to release a frozen session before its lease is revoked. */
-export const FORCED_RELEASE_MS = 1_500;
+export const FORCED_RELEASE_MS = 1_000;
 /** The longest that a graceful close of an SMB connection takes, and what a forced transfer grants it. */
 const SMB_CLOSE_MS = 3_000;
 const FORCED_SMB_CLOSE_MS = 300;
@@ -127,7 +127,7 @@ function expectedWait(
 /** A lease is that of a whole node, so its revocation also moves the sessions that the operator has not named. */
 function sideEffects(state: StateView, owner: string, items: readonly v1.IOperationItem[]): string {
   const named = new Set(items.filter(({ handleId }) => !handleId?.length).map(({ sessionId }) => sessionId));
-  const others = byId(state.sessionsOf(owner)).filter(({ id }) => !named.has(id));
+  const others = byId(state.sessionsOf(owner)).filter(({ id, replacedBy }) => !named.has(id) && !replacedBy);
   const closes = "That closes its handles that are not persistent";
   if (others.length === 0) return `${closes}, and moves no other session`;
   const ids = others

@@ -162,7 +162,8 @@ scrape_configs: [{ job_name: holdfast, static_configs: [{ targets: ${targets} }]
 
     // During a pause the leader writes the time into the log each second.
     await disk?.freeze();
-    await fires("HoldfastNodeLags").finally(() => disk?.thaw());
+    await fires("HoldfastNodeLags");
+    await disk?.thaw();
 
     await askInTurn({ endpoints, timeoutMs: WITHIN_MS }, "PauseTakeovers", {});
     for (let failovers = 0; failovers < 3; failovers++) {
@@ -194,7 +195,6 @@ scrape_configs: [{ job_name: holdfast, static_configs: [{ targets: ${targets} }]
   });
 
   it("stand beside a board on which every expression finds its figures", async () => {
-    const endpoints = cluster.endpoints.split(",");
     for (const { name } of cluster.nodes) if (!cluster.isRunning(name)) cluster.startNode(name);
     await cluster.untilReady();
     // Some panels are of the latest failover.
