@@ -66,7 +66,12 @@ const TOLERANT = [
   ...["protocols/smb/torture.slow", "kernel/nfs/failover.slow"],
 ];
 /** These assert tight times. */
-const ALONE = ["shared-storage/dead-host.slow", "kernel/failover.slow", "integration/flight-recorder"];
+const ALONE = [
+  "shared-storage/partial-faults.slow",
+  "shared-storage/dead-host.slow",
+  "kernel/failover.slow",
+  "integration/flight-recorder",
+];
 /** These run in virtual time, like the simulations, or only compile. */
 const VIRTUAL = [
   "compat/compat.slow",
