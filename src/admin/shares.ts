@@ -15,7 +15,7 @@ const YAML_LIST = /^\s*(\[(?![\da-f:]+\][/=(])|- |~$)/i;
 const POLL_MS = 250;
 
 interface ShareChange {
-  /** add, set, reset or remove. */
+  /** add, set, reset, accept or remove. */
   readonly action: string;
   readonly name: string;
   /** Only the fields that change; null restores a default. */
@@ -112,7 +112,7 @@ export async function applyShareChange(
   const { warnings } = await askInTurn(cluster, "ChangeShare", request);
   for (const warning of warnings) warn(warning);
   if (silent.length > 0) warn(`not checked at ${silent.join(", ")}, which will apply the change later`);
-  return action === "set" ? [] : untilApplied(cluster, request.name, action !== "remove", waitMs);
+  return action === "set" ? [] : untilApplied(cluster, request.name, action, warn, waitMs);
 }
 
 /** A node's error begins `share NAME at NODE: FIELD`. */
@@ -126,15 +126,24 @@ function labelled(error: HoldfastError, labels: Readonly<Record<string, string>>
 async function untilApplied(
   cluster: AskedCluster,
   share: string,
-  isServed: boolean,
+  action: string,
+  warn: (warning: string) => void,
   waitMs: number,
 ): Promise<string[]> {
+  const isServed = action !== "remove";
   for (const endMs = Date.now() + waitMs; ; await sleep(POLL_MS)) {
     const { nodes } = await askAny(cluster, "ListNodes", {});
     const lagging = nodes.filter(
       ({ status, foreign, shares }) =>
         status === v1.NodeStatus.NODE_UP && !foreign && shares.includes(share) !== isServed,
     );
-    if (lagging.length === 0 || Date.now() > endMs) return lagging.map((node) => node.name);
+    const names = lagging.map((node) => node.name);
+    if (names.length === 0 || Date.now() > endMs) return names;
+    if (action !== "add") continue;
+    const { shares } = await askAny(cluster, "ListShares", { stale: false });
+    const withheld = shares.find(({ name }) => name === share)?.withheld;
+    if (!withheld) continue;
+    warn(withheld);
+    return names;
   }
 }

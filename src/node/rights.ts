@@ -28,6 +28,7 @@ import {
   type Host,
   REMOVED,
   type Share,
+  withoutDoubted,
 } from "./shares/share-catalog.js";
 import { rightsDigest, rightsOf } from "./shares/share-settings.js";
 
@@ -58,6 +59,8 @@ export class Rights {
   private doubts: readonly string[] | null = null;
   /** By share. */
   private readonly aliases = new Map<string, Aliases>();
+  /** By share: why its protection is in doubt. */
+  private readonly doubted = new Map<string, string>();
   private judge: ReturnType<typeof rightsOf>;
   /** `networks`, `encrypt`, `hidden` and `nfs`, by share; undefined while none has any. */
   exposures: ReturnType<typeof exposuresOf>;
@@ -169,6 +172,14 @@ export class Rights {
     return this.inForce.withheld.find((each) => each.share.name === share.name)?.why ?? "";
   }
 
+  /** Closes a share to all clients for this reason. An empty one opens it again. */
+  withhold(share: string, why: string): void {
+    if (why === (this.doubted.get(share) ?? "")) return;
+    if (why === "") this.doubted.delete(share);
+    else this.doubted.set(share, why);
+    this.apply();
+  }
+
   get sharesInFile(): readonly Share[] {
     return this.rules.shares;
   }
@@ -252,7 +263,7 @@ export class Rights {
 
   /** Why the file as it is now is not in force; empty when nothing is wrong. */
   get problem(): string {
-    return this.trouble || (this.inForce.problems[0] ?? "");
+    return [this.trouble, ...this.inForce.problems].filter(Boolean).join("; ");
   }
 
   /** Calls the listener after each change; the returned function ends that. */
@@ -320,9 +331,11 @@ export class Rights {
   private apply(): void {
     // The path of a share that is added again may lead elsewhere by then.
     for (const { name, definition } of this.records)
-      if (definition === REMOVED) for (const known of [this.aliases, this.opened]) known.delete(name ?? "");
+      if (definition === REMOVED)
+        for (const known of [this.aliases, this.opened, this.doubted]) known.delete(name ?? "");
     const aliases = new Map([...this.aliases.values()].flatMap((each) => [...each]));
-    this.inForce = catalogOf(this.rules.shares, this.records, this.host, aliases, this.opened);
+    const catalog = catalogOf(this.rules.shares, this.records, this.host, aliases, this.opened);
+    this.inForce = withoutDoubted(catalog, this.doubted);
     const { shares, closed } = this.inForce;
     this.judge = rightsOf([...shares, ...closed.map((name) => ({ name, users: [] }))]);
     this.expose();

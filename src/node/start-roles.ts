@@ -29,6 +29,7 @@ import { monitorFactory, startShares } from "./shares/open-shares.js";
 import { protocolsOf } from "./protocols.js";
 import { Revocation } from "./revocation.js";
 import type { Rights } from "./rights.js";
+import { ProtectionGuard } from "./shares/protection-guard.js";
 import { ServedShares } from "./shares/served-shares.js";
 import { aclModeOf, newFileModeOf, settingDoubts } from "./shares/share-settings.js";
 import type { v1 } from "../wire/index.js";
@@ -230,6 +231,7 @@ async function startFileNode(parts: FileNodeParts, grpc: GrpcServer, role: Coord
   if (fence !== null) fence.lease = lease;
   const shares = new Map<string, Vfs>();
   const snapshots = new SnapshotWatch(runtime.clock);
+  const guard = new ProtectionGuard(parts.rights, runtime);
   const served: ServedShares = new ServedShares({
     node: config.name,
     runtime,
@@ -241,6 +243,7 @@ async function startFileNode(parts: FileNodeParts, grpc: GrpcServer, role: Coord
     monitorOf: monitorFactory({
       ...parts,
       opened: async (share, path) => fence?.opened(share, path),
+      protectionDoubt: (share) => guard.check(share),
       located(share) {
         snapshots.begin(share);
         return parts.rights.locate(share);
@@ -361,6 +364,7 @@ async function startFileNode(parts: FileNodeParts, grpc: GrpcServer, role: Coord
       revocation.stop();
       fileNode.close();
       served.stop();
+      guard.stop();
       for (const protocol of protocols) protocol.close();
       transfers.stop();
       coordinator.stop();

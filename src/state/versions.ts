@@ -131,6 +131,8 @@ const FEATURES = {
   leaseEpochs: 12,
   /** Members report their links and disks to each other. */
   peerReports: 12,
+  /** Nodes mark a tree that has modes or ACLs, and keep the owner of a link, FIFO or socket beside it. */
+  portableTrees: 12,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

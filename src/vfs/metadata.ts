@@ -2,7 +2,7 @@
  * The one owner of what Holdfast keeps about a file besides its content and stat:
  *
  * - DOS attributes and the creation time, in the extended attribute `user.holdfast.marks`. They follow the inode.
- * - Mode, uid and gid of POSIX sessions (posix-labels.ts), in `user.holdfast.posix`, or in an owner record (special-files.ts).
+ * - Mode, uid and gid of POSIX sessions (posix-labels.ts), in `user.holdfast.posix`, or in an owner record (owner-records.ts).
  * - The id of its named streams (streams.ts), in `user.holdfast.streams`.
  * - What Samba left in `user.DOSATTRIB` and `user.DosStream.*`. It is only read.
  * - The security descriptor, in Samba's attribute `user.NTACL`. It follows the inode too.
@@ -278,7 +278,7 @@ export interface StreamsLink {
 
 /** `name` is one by which system calls reach the file. */
 export interface StreamsAttribute {
-  read(name: string): Promise<StreamsLink | null>;
+  read(name: string, kind?: NameKind): Promise<StreamsLink | null>;
   /** False: the file has one already. */
   create(name: string, link: StreamsLink): Promise<boolean>;
   replace(name: string, link: StreamsLink): Promise<void>;
@@ -298,8 +298,8 @@ export async function streamsAttribute(): Promise<StreamsAttribute | null> {
   const unreadable = (error: unknown) =>
     errnoOf(error) !== "ENOENT" && UNREADABLE.has(errnoOf(error)) ? null : Promise.reject(error);
   return {
-    async read(name) {
-      const value = await system.getOwn(name, STREAMS_NAME, STREAMS_BYTES).catch(unreadable);
+    async read(name, kind = "entry") {
+      const value = await system[GET[kind]](name, STREAMS_NAME, STREAMS_BYTES).catch(unreadable);
       if (value?.length !== STREAMS_BYTES) return null;
       return { id: value.toString("hex", 0, 16), owner: value.readBigUInt64LE(16) };
     },

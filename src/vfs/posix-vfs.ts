@@ -35,6 +35,7 @@ import { exactTimes, type SetTimes } from "./exact-times.js";
 import { extendedAttributes } from "./extended-attributes.js";
 import { changeOf, type InodeMetadata, inodeMetadata, versionAt } from "./metadata.js";
 import { adopt, checkDirectory, isForeign, openWritable, setReadOnly, setTimesIfOwner } from "./ownership.js";
+import { removeOrphanRecords } from "./owner-records.js";
 import { linuxCalls } from "./linux-calls.js";
 import { page } from "./sorted-parts.js";
 import { fullSync, openFd, PIN_FLAGS, statFd, withFd } from "./posix-calls.js";
@@ -61,6 +62,8 @@ export interface PosixOptions {
   readonly readsSamba?: boolean;
   /** From `snapshotsInside`. */
   readonly snapshots?: readonly SnapshotPattern[];
+  /** False while some node does not know owner records. Absent: all do. */
+  readonly isPortable?: (() => boolean) | undefined;
 }
 
 /**
@@ -116,7 +119,7 @@ export class PosixVfs implements Vfs {
     try {
       return await this.lookup(path, placeOf(path), async (name) => {
         const { stats, stat: read } = await this.reader.read(name, path, options);
-        const whole = isSpecial(read) && !options?.bare ? await withOwner(this, read) : read;
+        const whole = isSpecial(read) && !options?.bare ? await withOwner(this, name, read) : read;
         const stat: VfsStat = this.openInodes.has(stats.ino) ? copyOf(whole, { openHere: true }) : whole;
         return isForeign(stats) ? { ...stat, foreign: true } : stat;
       });
@@ -178,7 +181,7 @@ export class PosixVfs implements Vfs {
     const what = `rename ${from} to ${to}`;
     return this.between(from, to, what, async (source, target) => {
       this.snapshots.checkRename(from, to, what);
-      await rename(source, target);
+      await this.ifEmpty(to, () => rename(source, target));
     });
   }
 
@@ -222,7 +225,16 @@ export class PosixVfs implements Vfs {
 
   removeDirectory(path: string): Promise<void> {
     this.guard.check();
-    return this.at(path, `rmdir ${path}`, rmdir);
+    return this.at(path, `rmdir ${path}`, (name) => this.ifEmpty(path, () => rmdir(name)));
+  }
+
+  /** Makes a call that needs the directory at `path` to be empty. Owner records whose files are gone do not count. */
+  private ifEmpty(path: string, call: () => Promise<void>): Promise<void> {
+    return call().catch(async (error: unknown) => {
+      if (errnoOf(error) !== "ENOTEMPTY" && errnoOf(error) !== "EEXIST") throw error;
+      if (!(await this.inDirectory(path, path, removeOrphanRecords).catch(() => false))) throw error;
+      await call();
+    });
   }
 
   setAttributes(path: string, attributes: VfsAttributes): Promise<void> {
@@ -232,7 +244,7 @@ export class PosixVfs implements Vfs {
     const setsTimes = attributes.accessedMs !== undefined || attributes.modifiedMs !== undefined;
     const set = async (name: string, stats: BigIntStats) => {
       if (!stats.isFile() && !stats.isDirectory()) {
-        await setOwner(this, name, stats, attributes);
+        await setOwner(this, { path, name, stats }, attributes, this.options.isPortable?.() ?? true);
         if (!setsTimes) return;
         await this.setTimes(name, attributes);
         // A special file cannot be opened for an fsync.
@@ -338,8 +350,12 @@ export class PosixVfs implements Vfs {
         ? this.stats.ask(directory, names, this.walk.device, this.options.readsSamba, options?.posix)
         : this.statEach(directory, path, names, options));
       const stats: (VfsStat | null)[] = [];
-      for (const stat of found)
-        stats.push(stat && isSpecial(stat) ? await withOwner(this, stat).catch(() => stat) : stat);
+      for (const [i, stat] of found.entries())
+        stats.push(
+          stat && isSpecial(stat)
+            ? await withOwner(this, `${directory}/${names[i]}`, stat).catch(() => stat)
+            : stat,
+        );
       // One entry that fails is left out. If the directory cannot be searched, or its mount has failed, it must not pass for empty.
       if (stats.includes(null)) await lstat(directory);
       // A client may have chosen the names.
@@ -397,7 +413,7 @@ export class PosixVfs implements Vfs {
     });
   }
 
-  async openDirectory(path: string): Promise<OpenDirectory> {
+  async openDirectory(path: string): Promise<OpenDirectory & { readonly vfs: PosixVfs }> {
     const what = placeOf(path);
     this.snapshots.check(path, what);
     const { walk, close } = await this.walk.anchoredAt(path, what);

@@ -1,23 +1,25 @@
 /**
- * Symbolic links, FIFOs and sockets. Linux allows no `user.` attribute on them, so their POSIX attributes are in an owner record:
- * `.holdfast/owners/INODE` is a symbolic link with the text `FILE-ID:MODE:UID:GID`, which one system call writes whole. A rename or a
- * hard link keeps the inode, so neither touches the record.
+ * Symbolic links, FIFOs and sockets. Linux allows no `user.` attribute on them, so their POSIX attributes are in an owner record
+ * (owner-records.ts). Where a file has none, its inode record counts (inode-records.ts).
  */
 import { type BigIntStats, constants } from "node:fs";
 import { chown } from "node:fs/promises";
 import { errnoOf } from "../wire/errno.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
-import { withoutBirth } from "../wire/file-ids.js";
-import type { PosixLabels, SpecialType, Vfs, VfsAttributes, VfsStat } from "./api.js";
-import { makeSymlink, readLink } from "./directory.js";
-import { ABSENT, ensureEffectsDirectory, removeIfThere, unless } from "./names.js";
+import type { PosixLabels, SpecialType, VfsAttributes, VfsStat } from "./api.js";
+import { OWNERS, readInodeRecord, removeInodeRecord, writeInodeRecord } from "./inode-records.js";
+import { removeIfThere } from "./names.js";
+import {
+  keepsOwnerRecords,
+  type NamedVfs,
+  ownerRecordOf,
+  readOwnerRecord,
+  writeOwnerRecord,
+} from "./owner-records.js";
 import { withoutSetId } from "./ownership.js";
-import { EFFECTS_DIRECTORY } from "./paths.js";
+import { parentOf } from "./paths.js";
 import { toVfsStat } from "./posix-stat.js";
 import { checked, type SystemCall, systemCall } from "./system-call.js";
-
-export const OWNERS = `${EFFECTS_DIRECTORY}/owners`;
-const RECORD = /^([^:]+):([0-7]{1,4}):(\d{1,10}):(\d{1,10})$/;
 
 /** True for a symbolic link, a FIFO or a socket, in a stat with `posix`. */
 export function isSpecial(stat: Pick<VfsStat, "posix"> | null): boolean {
@@ -38,72 +40,57 @@ export async function makeSpecialFile(name: string, type: SpecialType): Promise<
   checked(await call(name, (type === "fifo" ? constants.S_IFIFO : constants.S_IFSOCK) | 0o600, 0), "mknod");
 }
 
-function recordOf(fileId: string): string {
-  return `${OWNERS}/${fileId.slice(0, fileId.indexOf("-"))}`;
+/** Storage may map the nodes' user to another, who then owns both the record and the special file. `uid` is that of the latter. */
+function recordBeside(name: string, uid: number): Promise<PosixLabels | null> {
+  return readOwnerRecord(ownerRecordOf(name), process.geteuid?.(), uid);
 }
 
-/** Empty: the file has no record. One with another birth time was left by an earlier file with that inode number. */
-export async function readOwner(vfs: Vfs, fileId: string): Promise<PosixLabels> {
-  const text = await readLink(vfs, recordOf(fileId)).catch((error: unknown) => {
-    if (ABSENT.has(HoldfastError.from(error).code)) return "";
-    throw error;
-  });
-  const [, id = "", mode = "", uid, gid] = RECORD.exec(text) ?? [];
-  // Not every mount of one storage tells birth times.
-  if (id !== fileId && id !== withoutBirth(fileId) && withoutBirth(id) !== fileId) return {};
-  return { mode: Number.parseInt(mode, 8), uid: Number(uid), gid: Number(gid) };
-}
-
-/** The stat of a special file with what its record says. */
-export async function withOwner(vfs: Vfs, stat: VfsStat): Promise<VfsStat> {
+/** The stat of a special file with what its record says. System calls reach the file by `name`. */
+export async function withOwner(vfs: NamedVfs, name: string, stat: VfsStat): Promise<VfsStat> {
   const { posix } = stat;
   if (posix === undefined) return stat;
-  const { mode = posix.mode, uid = posix.uid, gid = posix.gid } = await readOwner(vfs, stat.fileId);
-  return { ...stat, posix: { ...posix, mode: withoutSetId(mode, false), uid, gid } };
+  const labels = (await recordBeside(name, posix.uid)) ?? (await readInodeRecord(vfs, stat.fileId));
+  const { mode = posix.mode, uid = posix.uid, gid = posix.gid } = labels;
+  return {
+    ...stat,
+    posix: { ...posix, mode: posix.symlink ? posix.mode : withoutSetId(mode, false), uid, gid },
+  };
 }
 
-/** Atomic, and durable with the next fsync of `OWNERS`. */
-export async function writeOwner(vfs: Vfs, stats: BigIntStats, labels: PosixLabels): Promise<void> {
-  const { fileId, mode: stored } = toVfsStat(stats);
-  const mode = stats.isSymbolicLink() ? stored : (labels.mode ?? stored);
-  const text = [fileId, mode.toString(8), labels.uid ?? stats.uid, labels.gid ?? stats.gid].join(":");
-  const record = recordOf(fileId);
-  const isNew = await unless(ErrorCode.OBJECT_NAME_COLLISION, makeRecord(vfs, record, text));
-  if (isNew) return;
-  const next = `${record}.new`;
-  await removeIfThere(vfs, next);
-  await makeSymlink(vfs, next, text);
-  await vfs.rename(next, record);
-}
-
-async function makeRecord(vfs: Vfs, record: string, text: string): Promise<void> {
-  if (await unless(ErrorCode.OBJECT_PATH_NOT_FOUND, makeSymlink(vfs, record, text))) return;
-  await ensureEffectsDirectory(vfs);
-  await unless(ErrorCode.OBJECT_NAME_COLLISION, vfs.makeDirectory(OWNERS, 0o700));
-  await vfs.syncDirectory(EFFECTS_DIRECTORY);
-  await makeSymlink(vfs, record, text);
-}
-
-export function removeOwner(vfs: Vfs, fileId: string): Promise<void> {
-  return removeIfThere(vfs, recordOf(fileId));
-}
-
-/** Changes the POSIX attributes of the special file that is pinned under this name. */
+/**
+ * Changes the POSIX attributes of the special file at `path`, which is pinned under `name`. Even without a change, a file that has only
+ * an inode record gets its owner record. `isPortable`: all nodes know owner records.
+ */
 export async function setOwner(
-  vfs: Vfs,
-  name: string,
-  stats: BigIntStats,
+  vfs: NamedVfs,
+  { path, name, stats }: { readonly path: string; readonly name: string; readonly stats: BigIntStats },
   { labels = {}, resetsLabels }: VfsAttributes,
+  isPortable: boolean,
 ): Promise<void> {
-  const { fileId } = toVfsStat(stats);
+  const { fileId, mode: stored } = toVfsStat(stats);
+  if (resetsLabels) {
+    await removeInodeRecord(vfs, fileId);
+    await removeIfThere(vfs, ownerRecordOf(path));
+  }
+  const own = resetsLabels ? null : await vfs.at(path, path, (at) => recordBeside(at, Number(stats.uid)));
+  const ofInode = resetsLabels ? {} : await readInodeRecord(vfs, fileId);
+  const before = own ?? ofInode;
+  const { mode = before.mode ?? stored, uid = before.uid, gid = before.gid } = labels;
+  const after = { mode, uid, gid };
+  const hasRecord = own !== null || (isPortable && (await keepsOwnerRecords(vfs)));
   if ((labels.mode ?? labels.uid ?? labels.gid) === undefined) {
-    if (resetsLabels) await removeOwner(vfs, fileId);
+    if (hasRecord && own === null && uid !== undefined) await writeOwnerRecord(vfs, path, after, true);
     return;
   }
-  const before = resetsLabels ? {} : await readOwner(vfs, fileId);
-  const { mode = before.mode, uid = before.uid, gid = before.gid } = labels;
-  await writeOwner(vfs, stats, { mode, uid, gid });
-  await vfs.syncDirectory(OWNERS);
+  // Another name of the file may still go by the inode record.
+  if (!hasRecord || ofInode.uid !== undefined) {
+    await writeInodeRecord(vfs, stats, after);
+    await vfs.syncDirectory(OWNERS);
+  }
+  if (hasRecord) {
+    await writeOwnerRecord(vfs, path, after);
+    if (own === null) await vfs.syncDirectory(parentOf(path));
+  }
   await updateChangeTime(name, stats);
 }
 

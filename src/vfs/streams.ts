@@ -1,8 +1,10 @@
 /**
  * Named streams. The stream `FILE/.holdfast-streams/NAME` is the ordinary file `.holdfast-streams/XX/ID/NAME`
  * at the share's root. ID is in an extended attribute of FILE (metadata.ts), so a rename moves nothing, and
- * hard links share their streams.
+ * hard links share their streams. So does a copy that was made on the storage with that attribute: once a
+ * node has seen such a copy, the file `ID.shared` keeps the streams from being deleted with the original.
  */
+import { lstat } from "node:fs/promises";
 import type { Random } from "../runtime/api.js";
 import { closing } from "../runtime/closing.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
@@ -15,6 +17,7 @@ import type { PosixVfs } from "./posix-vfs.js";
 import { type Route, routedVfs } from "./routed-vfs.js";
 
 const ID_BYTES = 16;
+const SHARED = ".shared";
 /** Stands for the id of a file without streams: nothing is stored there. */
 const NO_ID = "none";
 
@@ -95,8 +98,13 @@ function split(path: string): { readonly file: string; readonly rest: string } {
   return { file: path.slice(0, at), rest: path.slice(at + 1 + STREAMS.length) };
 }
 
-function directoryOf(id: string): string {
+/** Where the streams with this id are stored. */
+export function directoryOf(id: string): string {
   return `${STREAMS}/${id.slice(0, 2)}/${id}`;
+}
+
+export function newStreamsId(random: Random): string {
+  return Buffer.from(random.bytes(ID_BYTES)).toString("hex");
 }
 
 function isAbsent(error: unknown): boolean {
@@ -119,7 +127,11 @@ class StreamStore {
   /** The id of a file's streams. Those that Samba left in extended attributes are copied at the first use. */
   async find(file: string): Promise<string> {
     const link = await this.link(file);
-    if (link !== null) return link.id;
+    if (link !== null) {
+      // A full share can still be read.
+      if (this.random !== null) await this.noteIfCopy(file, link).catch(() => undefined);
+      return link.id;
+    }
     const left = await this.posix.pinned(file, file, (name) => this.attribute.leftBySamba(name));
     if (left.size === 0 || this.random === null) return NO_ID;
     return this.assign(file, left).catch((error: unknown) => {
@@ -162,7 +174,17 @@ class StreamStore {
 
   /** The file is gone, so a failure here only wastes space. */
   async remove(id: string): Promise<void> {
-    await removeDirectoryTree(this.posix, directoryOf(id)).catch(() => undefined);
+    const directory = directoryOf(id);
+    await statIfThere(this.posix, directory + SHARED)
+      .then((shared) => (shared === null ? removeDirectoryTree(this.posix, directory) : undefined))
+      .catch(() => undefined);
+  }
+
+  private async noteIfCopy(file: string, { id, owner }: StreamsLink): Promise<void> {
+    const { ino } = await this.posix.at(file, file, (name) => lstat(name, { bigint: true }));
+    const note = directoryOf(id) + SHARED;
+    if (BigInt.asUintN(64, ino) === owner || (await this.posix.stat(note, { bare: true })) !== null) return;
+    await (await this.posix.create(note)).close();
   }
 
   private link(path: string): Promise<StreamsLink | null> {
@@ -173,7 +195,7 @@ class StreamStore {
   private async assign(file: string, streams: ReadonlyMap<string, Uint8Array>): Promise<string> {
     if (this.random === null)
       throw new HoldfastError(ErrorCode.MEDIA_WRITE_PROTECTED, `${file} is read-only`);
-    const id = Buffer.from(this.random.bytes(ID_BYTES)).toString("hex");
+    const id = newStreamsId(this.random);
     const directory = directoryOf(id);
     let won = false;
     try {

@@ -7,6 +7,7 @@ import { ModeTree } from "../../src/cli/import/mode-tree.js";
 import { extendedAttributes } from "../../src/vfs/extended-attributes.js";
 import { inodeMetadata } from "../../src/vfs/metadata.js";
 import { PosixVfs } from "../../src/vfs/posix-vfs.js";
+import { readMarks } from "../../src/vfs/shares/protection.js";
 import { isRoot, SERVICE_ID, serviceTmpdir } from "../service-user.js";
 import { repeats } from "../soak.js";
 import { closing } from "../../src/runtime/closing.js";
@@ -101,6 +102,7 @@ describe("import files --modes", function () {
       sh(`find home -path '*/owners/*' -o ! -uid ${SERVICE_ID} -print; stat -c '%u %a' home outside`),
       `${SERVICE_ID} 700\n0 600\n`,
     );
+    assert.deepEqual(await readMarks(root), [{ protection: "modes", hasAttribute: true }]);
     assert.match(holdfast("home/anna", "--apply").stderr, /nothing is changed: .* inside the share/);
 
     await asNode(async (vfs) => {
@@ -113,7 +115,7 @@ describe("import files --modes", function () {
     const since = await served();
     assert.ok(since.includes("anna/tool 0:7 555") && since.includes("anna/link 0:7 777"));
     assert.equal(holdfast("home", "--reverse", "--apply").status, 0);
-    assert.deepEqual(onStorage(), since);
+    assert.deepEqual([onStorage(), await readMarks(root)], [since, []]);
     assert.equal(
       sh("getfattr -Rhm posix home; ls home/.holdfast/owners; stat -c '%g %a' outside"),
       "0 600\n",

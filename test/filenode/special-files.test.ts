@@ -1,9 +1,22 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { lstatSync, mkdirSync, readdirSync, readlinkSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  linkSync,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  readlinkSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { closing } from "../../src/runtime/closing.js";
 import { realRandom } from "../../src/runtime/index.js";
 import { openShare } from "../../src/vfs/open-share.js";
-import { OWNERS } from "../../src/vfs/special-files.js";
+import { OWNERS } from "../../src/vfs/inode-records.js";
+import { migrateOwners } from "../../src/vfs/owner-migration.js";
+import { withOwnerRecordAt } from "../../src/vfs/owner-records.js";
+import { PosixVfs } from "../../src/vfs/posix-vfs.js";
 import { access } from "../../src/wire/access.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
@@ -26,7 +39,10 @@ function shown({ posix: info }: v1.IFileInfo): string {
 
 describe("symbolic links, FIFOs and sockets on a real directory", () => {
   const disk = useDiskShare({ followSymlinks: true, streams: true });
-  const records = () => readdirSync(disk.at(OWNERS));
+  const records = () =>
+    readdirSync(disk.at(), { recursive: true, encoding: "utf8" }).filter((path) =>
+      /\.holdfast(-owner|\/owners\/)/.test(path),
+    );
   const stored = () =>
     readdirSync(disk.at())
       .filter((name) => name !== ".holdfast")
@@ -36,6 +52,17 @@ describe("symbolic links, FIFOs and sockets on a real directory", () => {
     writeFileSync(disk.at("f"), "text");
     const { n1, n2, alice } = await disk.start();
     return { alice, one: await PosixCaller.at(n1, 3), two: await PosixCaller.at(n2, 4) };
+  }
+
+  /** Makes a FIFO as a cluster below version 12 does. */
+  async function makeWithInodeRecord(path: string): Promise<void> {
+    await closing(
+      await PosixVfs.open(disk.at(), undefined, undefined, { isPortable: () => false }),
+      async (vfs) => {
+        await vfs.mknod(path, "fifo");
+        await vfs.setAttributes(path, { labels: posix, resetsLabels: true });
+      },
+    );
   }
 
   for (const type of TYPES) {
@@ -105,16 +132,60 @@ describe("symbolic links, FIFOs and sockets on a real directory", () => {
     assert.deepEqual(stored(), ["f"]);
   });
 
-  it("ignores a record that is damaged, or that of another file", async () => {
+  it("ignores an inode record that is damaged, or that of another file", async () => {
     const { one } = await start();
-    await one.change(MAKE.fifo("p"));
-    const record = disk.at(OWNERS, ...records());
+    await makeWithInodeRecord("p");
+    const record = disk.at(OWNERS, ...readdirSync(disk.at(OWNERS)));
     const { uid, gid } = lstatSync(disk.at("p"));
     for (const text of [`1${readlinkSync(record)}`, `${readlinkSync(record)}x`]) {
       rmSync(record);
       symlinkSync(text, record);
       assert.equal(shown(await one.stat("p")), `fifo ${uid}:${gid} 600`);
     }
+  });
+
+  it("migrates inode records, after which a copy has the owners, and hard links still share theirs", async () => {
+    const { one } = await start();
+    mkdirSync(disk.at("d"));
+    for (const path of ["d/a", "moved"]) await makeWithInodeRecord(path);
+    linkSync(disk.at("d/a"), disk.at("d/b"));
+    await one.change({ rename: { ...at("moved"), targetPath: "d/c" } });
+    await closing(await PosixVfs.open(disk.at()), async (vfs) => {
+      assert.equal(await migrateOwners(vfs, () => true), 0);
+      assert.equal(await migrateOwners(vfs, () => false), 2);
+    });
+    execFileSync("cp", ["-a", disk.at("d"), disk.at("copy")]);
+    await one.change({ setAttributes: { ...at("copy/a"), posix: { uid: 7 } } });
+    for (const [path, uid] of Object.entries({ "copy/b": 7, "copy/c": 2001, "d/b": 2001 }))
+      assert.equal(shown(await one.stat(path)), `fifo ${uid}:300 460`);
+  });
+
+  it("keeps the owners apart when one replaces another, or fails to, under the longest name", async () => {
+    const { one } = await start();
+    const long = "n".repeat(255);
+    await one.change(MAKE.fifo(long));
+    await one.change({ symlink: { ...at("new"), target: "f", posix: { uid: 7, gid: 8 } } });
+    await closing(await PosixVfs.open(disk.at()), (vfs) =>
+      assert.rejects(
+        withOwnerRecordAt(vfs, "new", long, () => Promise.reject(new Error("full"))),
+        /full/,
+      ),
+    );
+    assert.equal(shown(await one.stat(long)), "fifo 2001:300 460");
+    await one.change({ rename: { ...at("new"), targetPath: long, replace: true } });
+    assert.deepEqual([shown(await one.stat(long)), records().length], ["symlink 7:8 777", 1]);
+  });
+
+  it("removes and replaces a directory that holds only the record of a file that is gone", async () => {
+    const { one } = await start();
+    for (const path of ["a", "b"]) {
+      await one.change({ makeDirectory: at(path) });
+      await one.change(MAKE.fifo(`${path}/p`));
+      rmSync(disk.at(path, "p"));
+    }
+    await one.change({ rename: { ...at("a"), targetPath: "b", replace: true } });
+    await one.change({ remove: { ...at("b"), directory: true } });
+    assert.deepEqual(stored(), ["f"]);
   });
 
   it("shows other sessions only the link, as its target", async () => {

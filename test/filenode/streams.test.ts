@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import {
   existsSync,
   linkSync,
@@ -145,6 +146,15 @@ describe("named streams", () => {
     await put(alice, stream("d/f", "s"), "2");
     await alice.must({ remove: { share: "demo", path: "d", directory: true, tree: true } });
     await until("the streams are removed", 30_000, () => stored().length === 0);
+  });
+
+  it("stay with a copy on the storage that has used them, when the original is deleted", async () => {
+    const { alice, bob } = await share.start();
+    await put(alice, stream("a", "s"), "kept");
+    execFileSync("cp", ["-a", share.at("a"), share.at("copy")]);
+    assert.deepEqual(await streamsOf(bob, "copy"), ["s 4"]);
+    await alice.must(remove("a"));
+    assert.equal(await get(bob, stream("copy", "s")), "kept");
   });
 
   it("stay when the create that overwrote their file is replayed", async () => {

@@ -1,7 +1,12 @@
 import assert from "node:assert/strict";
-import { spawnSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import * as present from "../../src/client/index.js";
+import { closing } from "../../src/runtime/closing.js";
+import { MIGRATED, OWNERS } from "../../src/vfs/inode-records.js";
+import { PosixVfs } from "../../src/vfs/posix-vfs.js";
+import { until } from "../until.js";
 import { run, TestCluster } from "../integration/cluster.js";
 import { Office, shareDirectories } from "./office.js";
 import { expectedOf, type Plain, readCompressed, recordedReleases, recordingOf } from "./recorded.js";
@@ -48,5 +53,14 @@ for (const commit of recordedReleases())
       // The release showed the setuid bit that it had stored.
       const corrected = "tool over NFS" in seen ? { "tool over NFS": [0o750, "7", "8"] } : {};
       assert.deepEqual(await office.seen(present, token), { ...seen, ...corrected });
+
+      const [home, copy] = [join(cluster.folder, "home"), join(cluster.folder, "copy")];
+      if (!existsSync(join(home, OWNERS))) return;
+      await until("the owners are migrated", 60_000, () => existsSync(join(home, MIGRATED)));
+      execFileSync("rsync", ["-aX", "--exclude=/.holdfast", `${home}/`, copy]);
+      await closing(await PosixVfs.open(copy), async (vfs) => {
+        for (const name of ["link", "fifo"])
+          assert.equal((await vfs.stat(name, { posix: true }))?.posix?.uid, 2001, `${name} in a copy`);
+      });
     });
   });

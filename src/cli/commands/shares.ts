@@ -111,10 +111,10 @@ export function settingsFrom(flags: SettingFlags): Record<string, unknown> {
   return Object.fromEntries(settings);
 }
 
-/** `holdfast shares add`, `set`, `reset` and `remove`. */
+/** `holdfast shares add`, `set`, `reset`, `accept` and `remove`. */
 export async function changeShare(
   context: CliContext,
-  action: "add" | "set" | "reset" | "remove",
+  action: "add" | "set" | "reset" | "accept" | "remove",
   name: string,
   flags: SettingFlags = {},
   path?: string,
@@ -134,6 +134,7 @@ export async function changeShare(
     add: "added",
     set: "changed",
     reset: "follows the configuration file again",
+    accept: "accepted as it is",
     remove: "removed; its files stay on the storage",
   }[action];
   printResponse(context, { kind: "ShareChange", share: name, action, lagging }, `share ${name} ${outcome}`);

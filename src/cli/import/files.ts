@@ -4,6 +4,7 @@ import { isWithin } from "../../runtime/is-within.js";
 import { realPathOf } from "../../runtime/real-path.js";
 import { type ExtendedAttributes, extendedAttributes } from "../../vfs/extended-attributes.js";
 import { inodeMetadata } from "../../vfs/metadata.js";
+import { markTree } from "../../vfs/shares/protection.js";
 import { printable } from "../../wire/format.js";
 import { shareKey } from "../../wire/share-key.js";
 import { quoted } from "../../wire/shell.js";
@@ -73,6 +74,7 @@ export async function importFiles(
       fsyncSync(record);
       await tree.convert();
       fsyncSync(record);
+      await markTree(root, "acls", { name: "import", owner: node });
       run("sync", "--file-system", root);
     }
     const { problems, notes } = findings;

@@ -2,7 +2,7 @@
  * The steps that move the owner, group and mode of one file from the storage into Holdfast's POSIX attributes, or back. After each
  * step `examine` finds the same three values, so a run that was interrupted can be repeated.
  */
-import { chmodSync, chownSync } from "node:fs";
+import { chmodSync, chownSync, lstatSync, unlinkSync } from "node:fs";
 import type { PosixLabels, Vfs } from "../../vfs/api.js";
 import type { ExtendedAttributes } from "../../vfs/extended-attributes.js";
 import { type InodeMetadata, withDosInfo } from "../../vfs/metadata.js";
@@ -16,7 +16,8 @@ import {
   storedMode,
 } from "../../vfs/posix-labels.js";
 import { toVfsStat } from "../../vfs/posix-stat.js";
-import { readOwner, removeOwner, writeOwner } from "../../vfs/special-files.js";
+import { readInodeRecord, removeInodeRecord, writeInodeRecord } from "../../vfs/inode-records.js";
+import { ownerRecordOf, readOwnerRecord } from "../../vfs/owner-records.js";
 import {
   hasAcl,
   modeWithinAcl,
@@ -25,12 +26,12 @@ import {
   removeAcls,
   type UnixUser,
 } from "./posix-acl.js";
-import type { Entry } from "./walk.js";
+import { type Entry, hasUtf8Name, shown as textOf } from "./walk.js";
 
 export interface StepParts {
   readonly system: ExtendedAttributes;
   readonly metadata: InodeMetadata;
-  /** The tree as a share, for its owner records. */
+  /** The tree as a share, for its inode records. */
   readonly vfs: Vfs;
   readonly node: UnixUser;
 }
@@ -57,8 +58,10 @@ export async function examine(parts: StepParts, entry: Entry, isRoot: boolean): 
   const { system, metadata, vfs, node } = parts;
   const stored = await readOwnership(system, entry.name, entry.stats);
   const stat = toVfsStat(entry.stats);
+  const record = recordBeside(entry);
   const labels = hasRecord(entry)
-    ? await readOwner(vfs, stat.fileId)
+    ? ((record === null ? null : await readOwnerRecord(record, node.uid)) ??
+      (await readInodeRecord(vfs, stat.fileId)))
     : decodeLabels(await system.get(entry.name, LABELS));
   const found = (mode: number, { uid = stored.uid, gid = stored.gid }: PosixLabels) => ({
     entry,
@@ -96,7 +99,11 @@ export function importSteps(parts: StepParts, file: Examined): Step[] {
   const acls = hasAcl(stored) ? [() => removeAcls(system, name, stored, labels.mode)] : [];
   const isNodes = stored.uid === node.uid && !hasAcl(stored);
   const chown = () => chownSync(name, node.uid, node.gids[0] ?? -1);
-  if (hasRecord(entry)) return isNodes ? [] : [() => writeOwner(vfs, stats, labels), ...acls, chown];
+  // One inode record serves all names of the file. The nodes make the owner records from it.
+  if (hasRecord(entry))
+    return isNodes
+      ? []
+      : [() => writeInodeRecord(vfs, stats, labels), () => removeRecordBeside(entry), ...acls, chown];
   const mode = isRoot ? ROOT_MODE : storedMode(labels.mode, stats.isDirectory());
   if (isNodes && (stored.mode & MODE_BITS) === mode) return [];
   return [
@@ -117,8 +124,10 @@ export function reverseSteps(parts: StepParts, file: Examined): Step[] {
   const chmod = () => chmodSync(name, shown.mode);
   const hasLabels = (labels.mode ?? labels.uid ?? labels.gid) !== undefined;
   if (hasRecord(entry)) {
-    const remove = () => removeOwner(vfs, toVfsStat(stats).fileId);
-    return hasLabels ? [chown, ...(entry.kind === "link" ? [] : [chmod]), remove] : [];
+    const remove = () => removeInodeRecord(vfs, toVfsStat(stats).fileId);
+    return hasLabels
+      ? [chown, ...(entry.kind === "link" ? [] : [chmod]), remove, () => removeRecordBeside(entry)]
+      : [];
   }
   const isDone =
     stored.uid === node.uid
@@ -137,6 +146,16 @@ export function reverseSteps(parts: StepParts, file: Examined): Step[] {
 
 function hasRecord({ kind }: Entry): boolean {
   return kind === "link" || kind === "special";
+}
+
+/** Null: no node can have written an owner record for it. */
+function recordBeside(entry: Entry): string | null {
+  return hasRecord(entry) && hasUtf8Name(entry) ? ownerRecordOf(textOf(entry.inDirectory)) : null;
+}
+
+function removeRecordBeside(entry: Entry): void {
+  const record = recordBeside(entry);
+  if (record !== null && lstatSync(record, { throwIfNoEntry: false })?.isFile()) unlinkSync(record);
 }
 
 function labelSteps(

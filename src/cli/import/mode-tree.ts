@@ -1,7 +1,9 @@
 /** Walks a tree for `import files --modes`: once to report, and once to change it. */
 import { lchownSync, lstatSync, mkdirSync, statSync } from "node:fs";
 import { EFFECTS_DIRECTORY } from "../../vfs/paths.js";
-import { OWNERS } from "../../vfs/special-files.js";
+import { MIGRATED, OWNERS } from "../../vfs/inode-records.js";
+import { removeIfThere } from "../../vfs/names.js";
+import { markTree, unmarkTree } from "../../vfs/shares/protection.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { printable } from "../../wire/format.js";
 import { NOT_UTF8, type Report, reportIfClosed, reportSkipped } from "./findings.js";
@@ -68,6 +70,7 @@ export class ModeTree {
 
   /** After a survey. `onStep` hears after each step how many names have been visited. */
   async convert(onStep: (visited: number) => void): Promise<void> {
+    const { root, reverse, node, vfs } = this.parts;
     let visited = 0;
     await this.eachFile(async (file, steps) => {
       const { entry } = file;
@@ -83,8 +86,13 @@ export class ModeTree {
         await step();
         onStep(visited);
       }
-      if (file.isRoot && !this.parts.reverse) this.checkOwnDirectories(true);
+      if (!file.isRoot || reverse) return;
+      this.checkOwnDirectories(true);
+      await markTree(root, "modes", { name: "import", owner: node });
     });
+    // The nodes are to look for inode records again.
+    await removeIfThere(vfs, MIGRATED);
+    if (reverse) await unmarkTree(root, "modes");
   }
 
   /** The root is closed to local users first, and opened to them last. */
@@ -106,7 +114,7 @@ export class ModeTree {
     return walk({ root, snapshots: null }, (entry) => visit(entry, true));
   }
 
-  /** Owner records are believed, so no user may have made their directory. Root owns it if an earlier run ended before its chown. */
+  /** Inode records are believed, so no user may have made their directory. Root owns it if an earlier run ended before its chown. */
   private checkOwnDirectories(creates: boolean): void {
     const { root, node } = this.parts;
     for (const path of [`${root}/${EFFECTS_DIRECTORY}`, `${root}/${OWNERS}`]) {

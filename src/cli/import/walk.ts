@@ -31,6 +31,8 @@ export type EntryKind =
 export interface Entry {
   /** Leads system calls to it, wherever it is by now. */
   readonly name: string;
+  /** Its name below the descriptor of its directory, in Latin-1. */
+  readonly inDirectory: string;
   /** In Latin-1, one character a byte: names need not be UTF-8. */
   readonly path: string;
   readonly stats: BigIntStats;
@@ -82,6 +84,7 @@ export function walk(
         const stats = fstatSync(fd, { bigint: true });
         await visit({
           name,
+          inDirectory: by,
           path,
           stats,
           kind: kindOf(fd, path, stats),

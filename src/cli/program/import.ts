@@ -1,4 +1,5 @@
 import { type Command, Option } from "commander";
+import type { ImportBackupOptions } from "../import/backup.js";
 import type { ImportFilesOptions } from "../import/files.js";
 import type { ImportSambaOptions } from "../import/samba.js";
 import { action, collect } from "./action.js";
@@ -15,9 +16,9 @@ const mount = () =>
 export function addImport(program: Command): void {
   const parent = addCommand(program, "import", {
     group: "Files and users",
-    does: "Import shares and files from Samba or an NFS server",
+    does: "Import shares and files from Samba, an NFS server or a backup",
     globals: "output",
-    notes: "Run as root on the old server. Nothing changes without --apply.",
+    notes: "Run as root on a host that has the files. Nothing changes without --apply.",
   });
   addCommand(parent, "samba", {
     does: "Print Samba's shares as configuration, and copy its users",
@@ -72,6 +73,20 @@ export function addImport(program: Command): void {
         o.modes
           ? (await import("../import/modes.js")).importModes(context, share, o)
           : (await import("../import/files.js")).importFiles(context, share, o),
+      ),
+    );
+  addCommand(parent, "backup <path>", {
+    does: "Copy a file or directory from a snapshot or backup into its share",
+    examples: ["holdfast import backup anna/thesis --from /backup/home --into /srv/home --apply"],
+    notes: "It keeps permissions and streams, follows no link, and replaces nothing.",
+  })
+    .requiredOption("--from <directory>", "the top of the snapshot or copy")
+    .requiredOption("--into <directory>", "the share's directory")
+    .option("--as <path>", "restore it under another path in the share")
+    .option("--apply", "restore it")
+    .action(
+      action<[string, ImportBackupOptions]>(async (context, path, o) =>
+        (await import("../import/backup.js")).importBackup(context, path, o),
       ),
     );
 }

@@ -69,6 +69,12 @@ export function addShares(program: Command): void {
   }).action(
     action<[string]>(async (context, name) => (await commands()).changeShare(context, "reset", name)),
   );
+  addCommand(shares, "accept <name>", {
+    does: "Serve a withheld share whose files have lost their modes or ACLs",
+    examples: ["holdfast shares accept plans"],
+  }).action(
+    action<[string]>(async (context, name) => (await commands()).changeShare(context, "accept", name)),
+  );
   addCommand(shares, "remove <name>", {
     does: "Remove a share that has no open files; its directory stays",
     examples: ["holdfast shares remove plans"],

@@ -63,16 +63,21 @@ export async function unlinkName(vfs: Vfs, path: string, stat: VfsStat, effectId
   await vfs.unlink(stat.openHere ? await move().catch(stay) : path);
 }
 
-/** True if an owner record may be kept for this name alone. */
+/** True for a symbolic link, FIFO or socket, as any session sees it. */
+export function mayHaveOwnerRecord(stat: VfsStat | null): boolean {
+  return isSpecial(stat) || stat?.link !== undefined;
+}
+
+/** True if an inode record may be kept for this name alone. */
 export function isLastSpecialName(stat: VfsStat): boolean {
-  return stat.linkCount === 1 && (isSpecial(stat) || stat.link !== undefined);
+  return stat.linkCount === 1 && mayHaveOwnerRecord(stat);
 }
 
 /**
  * For a hidden name that is about to go. Afterwards it would be too late: the inode number may be that of a new file at once. A record
  * that stays only wastes space.
  */
-export async function dropOwnerRecord(vfs: Vfs, path: string, stat: VfsStat): Promise<void> {
+export async function dropInodeRecord(vfs: Vfs, path: string, stat: VfsStat): Promise<void> {
   if (isLastSpecialName(stat))
     await vfs.setAttributes(path, { labels: {}, resetsLabels: true }).catch(() => undefined);
 }
@@ -82,6 +87,6 @@ export async function removeBeside(vfs: Vfs, path: string, own: string): Promise
   const beside = birthplace(path, own);
   const stat = await statIfThere(vfs, beside);
   if (stat === null) return;
-  await dropOwnerRecord(vfs, beside, stat);
+  await dropInodeRecord(vfs, beside, stat);
   await removeIfThere(vfs, beside);
 }

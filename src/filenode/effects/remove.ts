@@ -2,8 +2,16 @@ import { ErrorCode } from "../../wire/errors.js";
 import type { Vfs, VfsStat } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
 import { EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
+import { removeOwnerRecord } from "../../vfs/owner-records.js";
 import { unindex } from "../files/directory-index.js";
-import { birthplace, dropOwnerRecord, graveOf, removeBeside, unlinkName } from "./birth.js";
+import {
+  birthplace,
+  dropInodeRecord,
+  graveOf,
+  mayHaveOwnerRecord,
+  removeBeside,
+  unlinkName,
+} from "./birth.js";
 import { ensureEffectsDirectory, removeEmptyDirectory, removeIfThere, unless } from "../../vfs/names.js";
 import type { Effect, EffectOutcome, EffectRun } from "./outcome.js";
 
@@ -23,6 +31,7 @@ export async function deleteNamed(vfs: Vfs, effect: Effect, how: EffectRun): Pro
   if (stat !== null && isMeant(effect, stat))
     await (stat.directory ? removeEmptyDirectory(vfs, effect.path) : deleteFile(vfs, effect));
   crashPoint("delete.unlinked");
+  if (mayHaveOwnerRecord(stat)) await removeOwnerRecord(vfs, effect.path);
   await vfs.syncDirectory(parentOf(effect.path));
   crashPoint("delete.synced");
   if (effect.directory) await unindex(vfs, effect.path, effect.fileId);
@@ -40,7 +49,7 @@ async function deleteFile(vfs: Vfs, effect: Effect): Promise<void> {
   crashPoint("delete.moved");
   const moved = await vfs.stat(beside, { bare: true });
   if (moved === null) return;
-  if (isMeant(effect, moved)) await dropOwnerRecord(vfs, beside, moved);
+  if (isMeant(effect, moved)) await dropInodeRecord(vfs, beside, moved);
   // Another file gets its name back. If the name has been taken again, the file is kept for the operator.
   if (
     isMeant(effect, moved) ||

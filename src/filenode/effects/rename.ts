@@ -2,9 +2,17 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { Vfs, VfsStat } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
 import { EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
+import { removeOwnerRecord, withOwnerRecordAt } from "../../vfs/owner-records.js";
 import type { OwnedStat } from "../../vfs/permissions.js";
 import { reindex, unindex } from "../files/directory-index.js";
-import { birthplace, graveOf, isLastSpecialName, removeBeside, unlinkName } from "./birth.js";
+import {
+  birthplace,
+  graveOf,
+  isLastSpecialName,
+  mayHaveOwnerRecord,
+  removeBeside,
+  unlinkName,
+} from "./birth.js";
 import { collision, effectName, ensureEffectsDirectory, removeIfThere, unless } from "../../vfs/names.js";
 import { type Effect, type EffectOutcome, type EffectRun, outcomeClassOf } from "./outcome.js";
 import { sameEntry } from "./same-entry.js";
@@ -29,7 +37,7 @@ export async function renameNamed(vfs: Vfs, effect: Effect, how: EffectRun): Pro
     if (!ours(source) || source === null)
       throw new HoldfastError(ErrorCode.OBJECT_NAME_NOT_FOUND, `${effect.path}: the file is gone`);
     await keepInherited(vfs, effect);
-    await moveTo(vfs, effect, source, target);
+    await addName(vfs, effect, source, target, () => moveTo(vfs, effect, source, target));
   } else if (source !== null && ours(source) && effect.path !== effect.targetPath) {
     if (await sameEntry(vfs, effect.path, effect.targetPath))
       await vfs.rename(effect.path, effect.targetPath);
@@ -40,6 +48,8 @@ export async function renameNamed(vfs: Vfs, effect: Effect, how: EffectRun): Pro
   if (parentOf(effect.path) !== parentOf(effect.targetPath)) await vfs.syncDirectory(parentOf(effect.path));
   crashPoint("rename.synced");
   const now = ours(target) ? target : source;
+  if (mayHaveOwnerRecord(now)) await removeOwnerRecord(vfs, effect.path);
+  else if (mayHaveOwnerRecord(target)) await removeOwnerRecord(vfs, effect.targetPath);
   if (now?.directory && parentOf(effect.targetPath) !== EFFECTS_DIRECTORY) {
     if (effect.targetFileId !== "") await unindex(vfs, effect.targetPath, effect.targetFileId);
     await reindex(vfs, { path: effect.targetPath, stat: now });
@@ -47,8 +57,19 @@ export async function renameNamed(vfs: Vfs, effect: Effect, how: EffectRun): Pro
   return { fileId: effect.fileId, size: now?.size ?? 0, directory: now?.directory ?? false };
 }
 
-async function moveTo(vfs: Vfs, effect: Effect, source: OwnedStat, target: VfsStat | null): Promise<void> {
+/** Runs `add`, which gives the source the target's name. The owner record of a special file gets there first. */
+async function addName(
+  vfs: Vfs,
+  effect: Effect,
+  source: VfsStat,
+  target: VfsStat | null,
+  add: () => Promise<void>,
+): Promise<void> {
   if (target !== null && !effect.replace) throw collision(effect.targetPath);
+  return mayHaveOwnerRecord(source) ? withOwnerRecordAt(vfs, effect.path, effect.targetPath, add) : add();
+}
+
+async function moveTo(vfs: Vfs, effect: Effect, source: OwnedStat, target: VfsStat | null): Promise<void> {
   if (target !== null && isLastSpecialName(target)) return replaceSpecial(vfs, effect);
   // In a sticky directory a link to the file of another user could be made, and neither name be removed again.
   if (source.directory || effect.replace || source.foreign) {
@@ -75,7 +96,7 @@ async function moveTo(vfs: Vfs, effect: Effect, source: OwnedStat, target: VfsSt
   await unlinkName(vfs, effect.path, source, effect.id);
 }
 
-/** A hidden name keeps the inode of the replaced file until its owner record is gone. The rename does not depend on that name. */
+/** A hidden name keeps the inode of the replaced file until its inode record is gone. The rename does not depend on that name. */
 async function replaceSpecial(vfs: Vfs, { id, path, targetPath }: Effect): Promise<void> {
   await vfs.link(targetPath, birthplace(targetPath, graveOf(id))).catch((error: unknown) => {
     if (outcomeClassOf(error) !== "recorded") throw error;
@@ -129,9 +150,11 @@ export async function linkNamed(vfs: Vfs, effect: Effect): Promise<EffectOutcome
     if (source === null || source.fileId !== effect.fileId)
       throw new HoldfastError(ErrorCode.OBJECT_NAME_NOT_FOUND, `${effect.path}: the file is gone`);
     await keepInherited(vfs, effect);
-    if (effect.replace) await linkOver(vfs, effect);
-    else if (!(await unless(ErrorCode.OBJECT_NAME_COLLISION, vfs.link(effect.path, effect.targetPath))))
-      throw collision(effect.targetPath);
+    await addName(vfs, effect, source, target, async () => {
+      if (effect.replace) await linkOver(vfs, effect);
+      else if (!(await unless(ErrorCode.OBJECT_NAME_COLLISION, vfs.link(effect.path, effect.targetPath))))
+        throw collision(effect.targetPath);
+    });
   }
   crashPoint("link.linked");
   await vfs.syncDirectory(parentOf(effect.targetPath));

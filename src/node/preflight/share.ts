@@ -4,6 +4,7 @@ import { EFFECTS_DIRECTORY } from "../../vfs/paths.js";
 import { readIdentities } from "../../vfs/shares/identity.js";
 import { type Mount, mayCache, mountAdvice, mountProblem, mountWith } from "../../vfs/shares/mounts.js";
 import { watchOthers } from "../../vfs/shares/watch-others.js";
+import { protectionDoubt } from "../../vfs/shares/protection.js";
 import { sambaAclRejection } from "../../vfs/shares/samba-acls.js";
 import { tryStorage } from "../../vfs/shares/trial.js";
 import { PosixVfs } from "../../vfs/posix-vfs.js";
@@ -55,7 +56,7 @@ export async function checkShare(
           `no probe file of ${others.missing.join(" and ")} is visible here: run this on their hosts too; if you have, it is not the same share`,
         ),
       );
-    const acls = await sambaAclRejection(share.path, share);
+    const acls = (await sambaAclRejection(share.path, share)) || (await protectionDoubt(share));
     if (acls !== "") findings.push(found("fail", acls));
     return [...findings, ...(await checkContent(check, share.path))];
   } catch (error) {

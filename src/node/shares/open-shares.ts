@@ -7,6 +7,8 @@ import { mountWith } from "../../vfs/shares/mounts.js";
 import { filePermissionsOf } from "../../vfs/shares/open-root.js";
 import { hasExactTimes } from "../../vfs/exact-times.js";
 import { sambaAclRejection } from "../../vfs/shares/samba-acls.js";
+import { markTree, protectionOf } from "../../vfs/shares/protection.js";
+import { migrateOwners } from "../../vfs/owner-migration.js";
 import { openShare } from "../../vfs/open-share.js";
 import { ThreadBudget, threadsForShares } from "../../vfs/thread-budget.js";
 import type { Replica } from "../../replica/api.js";
@@ -34,6 +36,8 @@ interface ShareParts {
   opened?(share: string, path: string): Promise<void>;
   /** Asked when another directory is at a share's path: why that overlaps another share; empty if it does not. */
   located?(share: Share): Promise<string>;
+  /** Asked at each probe: why the share is withheld for the sake of its files' permissions; empty if it is not. */
+  protectionDoubt?(share: string): Promise<string>;
 }
 
 /** Makes the monitors of a node's shares; each checks its share once it is started. */
@@ -42,6 +46,7 @@ export function monitorFactory(parts: ShareParts): (share: Share) => ShareMonito
   const waitForFormerNodes = () => sleep(runtime.scheduler, LET_GO_MS);
   const newId = () => Buffer.from(runtime.random.bytes(16)).toString("hex");
   const budget = new ThreadBudget(threadsForShares(process.env["UV_THREADPOOL_SIZE"]));
+  const isPortable = () => supports(replica.state.cluster(), "portableTrees");
   return (share) => {
     const { name, path } = share;
     const current = () => config.shares.find((each) => each.name === name) ?? share;
@@ -55,8 +60,11 @@ export function monitorFactory(parts: ShareParts): (share: Share) => ShareMonito
       runtime,
       async open() {
         if (current().path === path) opened = current();
-        const vfs = await openShare(opened, runtime.random, (error) =>
-          parts.fatal(shareFailure(name, path, error)),
+        const vfs = await openShare(
+          opened,
+          runtime.random,
+          (error) => parts.fatal(shareFailure(name, path, error)),
+          isPortable,
         );
         try {
           await parts.opened?.(name, path);
@@ -90,6 +98,25 @@ export function monitorFactory(parts: ShareParts): (share: Share) => ShareMonito
         return filePermissionsOf(current());
       },
       contentRejection: async () => (await parts.located?.(opened)) || sambaAclRejection(path, current()),
+      protectionDoubt: async () => (await parts.protectionDoubt?.(name)) ?? "",
+      async updateTree(vfs, isStopped) {
+        // A node of an earlier release would turn a setting off, or rename a link, and leave the mark or the record behind.
+        if (!isPortable() || isStopped()) return false;
+        const protection = protectionOf(current());
+        if (protection !== null) await markTree(path, protection, { name: config.name });
+        migrateOwners(vfs, isStopped).then(
+          (files) =>
+            files > 0 &&
+            runtime.log.info({ share: name, files }, "migrated the owners of links, FIFOs and sockets"),
+          (error: unknown) =>
+            isStopped() ||
+            runtime.log.warn(
+              { share: name, error: String(error), next: "restart the node to try again" },
+              "a copy of this share still lacks the owners of some links, FIFOs and sockets",
+            ),
+        );
+        return true;
+      },
     });
   };
 }

@@ -87,9 +87,11 @@ export class ServedShares {
     if (this.phase === "stopped") return;
     const wanted = this.parts.wanted();
     for (const [name, entry] of this.entries) {
-      if (!wanted.some((share) => share.name === name && share.path === entry.path)) this.close(entry);
+      const isWanted = wanted.some((share) => share.name === name && share.path === entry.path);
+      if (!isWanted) this.close(entry);
       if (entry.stage !== "leaving") continue;
-      if (this.parts.forClients.has(name) && isInUse(this.parts.replica.state, name)) continue;
+      // A share that was withheld starts anew at once: other nodes may use it for ever.
+      if (!isWanted && this.parts.forClients.has(name) && isInUse(this.parts.replica.state, name)) continue;
       this.parts.forClients.delete(name);
       this.entries.delete(name);
     }

@@ -75,6 +75,20 @@ export function catalogOf(
   return { shares: served, withheld, closed, problems, warnings };
 }
 
+/** The catalog without the shares whose protection is in doubt. `doubts` has the reasons, by share. */
+export function withoutDoubted(catalog: Catalog, doubts: ReadonlyMap<string, string>): Catalog {
+  const doubted = catalog.shares
+    .filter(({ name }) => doubts.has(name))
+    .map((share) => ({ share, why: `share ${share.name} is withheld: ${doubts.get(share.name)}` }));
+  return {
+    ...catalog,
+    shares: catalog.shares.filter(({ name }) => !doubts.has(name)),
+    withheld: [...catalog.withheld, ...doubted],
+    closed: [...catalog.closed, ...doubted.map(({ share }) => share.name)],
+    problems: [...catalog.problems, ...doubted.map(({ why }) => why)],
+  };
+}
+
 /** A share with some fields of another. */
 export function withFields(share: Share, other: Share, fields: readonly ShareField[]): Share {
   return { ...share, ...Object.fromEntries(fields.map((field) => [field, other[field]])) };

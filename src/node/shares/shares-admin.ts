@@ -8,6 +8,7 @@ import type { Clock } from "../../runtime/api.js";
 import { isWithin } from "../../runtime/is-within.js";
 import { realPathOf } from "../../runtime/real-path.js";
 import { supports } from "../../state/index.js";
+import { markTree, protectionDoubt, protectionOf } from "../../vfs/shares/protection.js";
 import { sambaAclRejection } from "../../vfs/shares/samba-acls.js";
 import { snapshotPattern } from "../../vfs/snapshot-pattern.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
@@ -87,6 +88,7 @@ class SharesAdmin {
       throw notNow("some nodes are too old to change shares while they run", "holdfast upgrade");
     const name = (request.name ?? "").normalize("NFC");
     if (request.action === "reset") return this.reset(name, !!request.checkOnly, deadlineMs);
+    if (request.action === "accept") return this.accept(name, !!request.checkOnly);
     const replaces = this.definitionOf(name);
     const isNew = request.action === "add";
     const definition = this.changed(name, request);
@@ -117,12 +119,52 @@ class SharesAdmin {
     if (share) await this.checkAcls(share, "give that setting with --set FIELD=true");
     if (request.checkOnly) return { warnings };
     const record = { ...(share && settingsOf(share)), name, definition };
-    const { error } = await replica.propose(
-      { defineShare: { share: record, replaces, isNew } },
-      { deadlineMs },
-    );
-    if (error) throw HoldfastError.fromDetail(error);
+    await this.define(share, { share: record, replaces, isNew }, deadlineMs);
     return { warnings };
+  }
+
+  /**
+   * Commits a definition. If it changes the protection of a share that is in no doubt, the tree's mark follows. The tree has no mark
+   * meanwhile, so that no node withholds the share for having applied the change early or late.
+   */
+  private async define(
+    share: Share | undefined,
+    defineShare: NonNullable<v1.ICommand["defineShare"]>,
+    deadlineMs: number,
+  ): Promise<void> {
+    const before = this.all.find(({ name, path }) => name === share?.name && path === share.path);
+    const movesMark =
+      share &&
+      before &&
+      protectionOf(before) !== protectionOf(share) &&
+      (await protectionDoubt(before)) === "";
+    if (movesMark) await this.mark({ path: share.path });
+    const { error } = await this.parts.replica.propose({ defineShare }, { deadlineMs });
+    // A change that has timed out may still be committed. Then the old mark withholds the share.
+    if (movesMark) await this.mark(error ? before : share);
+    if (error) throw HoldfastError.fromDetail(error);
+  }
+
+  /** Makes the tree's mark agree with the share's settings. The nodes that withhold the share notice that by themselves. */
+  private async accept(name: string, checkOnly: boolean): Promise<v1.IChangeShareReply> {
+    const share = this.all.find((each) => each.name === name);
+    if (share === undefined) throw invalid(`there is no share ${name}`, "holdfast shares list");
+    if ((await protectionDoubt(share)) === "")
+      throw new HoldfastError(
+        ErrorCode.NO_CHANGE,
+        `share ${name}: its settings at ${this.parts.config.name} protect its files as before, so there is nothing to accept`,
+        { next: "holdfast status; all nodes need the same settings" },
+      );
+    const why = await sambaAclRejection(share.path, share);
+    if (why !== "") throw notNow(`share ${name}: ${why}`, "holdfast status");
+    if (!checkOnly) await this.mark(share);
+    return { warnings: [`share ${name}: files that were private may now be open to all its users`] };
+  }
+
+  private mark(share: Pick<Share, "path" | "modes" | "acls">): Promise<void> {
+    const { replica, config } = this.parts;
+    const protection = supports(replica.state.cluster(), "portableTrees") ? protectionOf(share) : null;
+    return markTree(share.path, protection, { name: `admin@${config.name}` });
   }
 
   /** Drops the cluster's definition, so that the share is again what the configuration files say. */
@@ -152,15 +194,28 @@ class SharesAdmin {
         throw notNow(`${share.path} at ${config.name} ${overlap}`, "remove that share first");
     }
     await this.checkAcls(share, "give that setting in the configuration file, and restart the node");
+    if (!isNew) this.checkKeepsProtection(share);
     const warnings = this.endOfModes(share);
     if (checkOnly) return { warnings };
-    const { error } = await replica.propose(
-      { defineShare: { share: settingsOf(share), replaces, isNew, dropsDefinition: true } },
-      { deadlineMs },
+    await this.define(
+      share,
+      { share: settingsOf(share), replaces, isNew, dropsDefinition: true },
+      deadlineMs,
     );
-    if (error) throw HoldfastError.fromDetail(error);
     warnings.push(...rights.warnings.filter((warning) => warning.startsWith(`share ${name}: `)));
     return { warnings };
+  }
+
+  /** A setting that the file lacks may only have been forgotten there. */
+  private checkKeepsProtection(inFile: Share): void {
+    const { name } = inFile;
+    const protection = protectionOf(this.all.find((share) => share.name === name) ?? {});
+    if (protection === null || inFile[protection] || (protection === "acls" && inFile.acceptSambaAcls))
+      return;
+    throw notNow(
+      `share ${name} has ${protection}, but not in the configuration file of ${this.parts.config.name}: a reset would open its files`,
+      `add it there and restart the node, or give up that protection first: holdfast shares set ${quoted(name)} --set ${protection}=false`,
+    );
   }
 
   private checkUnused(name: string): void {
@@ -217,7 +272,10 @@ class SharesAdmin {
       return REMOVED;
     }
     if (action !== "set")
-      throw invalid(`unknown share action ${JSON.stringify(action)}`, "use add, set, reset or remove");
+      throw invalid(
+        `unknown share action ${JSON.stringify(action)}`,
+        "use add, set, reset, accept or remove",
+      );
     if ("path" in given || "name" in given)
       throw invalid("a share keeps its name and path", "remove it, and add it again");
     const inFile = this.inFile(name);

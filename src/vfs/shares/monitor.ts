@@ -47,6 +47,10 @@ export interface ShareMonitorEnv {
    * opened for use.
    */
   contentRejection?(): Promise<string>;
+  /** The same for what a restore into the directory can change. Asked at each probe. */
+  protectionDoubt?(): Promise<string>;
+  /** Brings what the tree stores about itself up to date, once for each directory in use. False: ask again at the next probe. */
+  updateTree?(vfs: Vfs, isStopped: () => boolean): Promise<boolean>;
 }
 
 /**
@@ -89,6 +93,8 @@ export class ShareMonitor {
   /** Shares on one device hang together. */
   private device: string;
   private tried = false;
+  /** The place for which `updateTree` is done. */
+  private updated = "";
   private timer: Timer | null = null;
   private stopped = false;
   private rejection = UNCHECKED;
@@ -239,6 +245,8 @@ export class ShareMonitor {
         const kind = this.env.filePermissions;
         const root = kind && (await this.vfs.stat("", { bare: true }));
         this.warning = kind && root ? openRootWarning(this.share, this.path, kind, root.mode) : null;
+        if (this.updated !== this.place && (await this.env.updateTree?.(this.vfs, () => this.stopped)))
+          this.updated = this.place;
       } else this.place = "";
     } catch (thrown) {
       // The canary checks whether storage in use responds. The next probe reopens it: the open root may be
@@ -272,6 +280,8 @@ export class ShareMonitor {
       // Before anything is written: it may be another cluster's.
       const stranger = await this.env.ownership.check(found, { held, agreed });
       if (stranger !== "") return stranger;
+      const doubt = (await this.env.protectionDoubt?.()) ?? "";
+      if (doubt !== "") return doubt;
       // A node that serves and has not been met may be told birth times, and have an open with one in flight.
       const metAll = this.othersServing().every((name) => this.coherence.present().includes(name));
       const others = agreed && (metAll || this.waited) ? this.coherence.othersSeeBirths() : undefined;

@@ -1,0 +1,79 @@
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { existsSync, renameSync } from "node:fs";
+import { closing } from "../../../src/runtime/closing.js";
+import { MIGRATED } from "../../../src/vfs/inode-records.js";
+import { PosixVfs } from "../../../src/vfs/posix-vfs.js";
+import { markTree, readMarks } from "../../../src/vfs/shares/protection.js";
+import { WITHIN_MS } from "../../access/guarded-node.js";
+import { until } from "../../until.js";
+import { OneNode } from "./one-node.js";
+
+describe("a tree that knows how it is protected", () => {
+  let node: OneNode;
+  beforeEach(() => (node = new OneNode()));
+  afterEach(() => node.stop());
+
+  const isServed = async (share: string) => (await node.dav("PROPFIND", `/${share}/`)).status === 207;
+  const served = (share: string) => until(`${share} is served`, WITHIN_MS, () => isServed(share));
+  const marks = async (path: string) => (await readMarks(path)).map(({ protection }) => protection).join();
+  const marked = (path: string) =>
+    until(`${path} is marked`, WITHIN_MS, async () => (await marks(path)) !== "");
+
+  async function withheld(share: string, why: string): Promise<void> {
+    const line = new RegExp(`share ${share} is withheld: [^;]*${why}[^;]*holdfast shares accept ${share}`);
+    await until(`status has ${line}`, WITHIN_MS, async () => line.test(String((await node.state()).errors)));
+    assert.equal(await isServed(share), false);
+  }
+
+  it("is withheld while its setting is gone or swapped, and the others go on", async () => {
+    const share = (name: string, more = {}) => ({ name, path: node.mkdir(name), ...more });
+    for (const name of ["gone", "swapped", "added"])
+      await markTree(node.mkdir(name), "modes", { name: "test" });
+    await node.start([share("gone"), share("swapped", { acls: true }), share("plain")]);
+    await node.change("add", "added");
+    await node.change("set", "added", { acls: true });
+    for (const name of ["gone", "swapped", "added"]) await withheld(name, "lacks the setting modes");
+    await served("plain");
+    await assert.rejects(node.change("accept", "plain"), /nothing to accept/);
+
+    await node.change("set", "added", { acls: null, modes: true });
+    for (const name of ["gone", "swapped"]) await node.change("accept", name);
+    for (const [name, mark] of Object.entries({ gone: "", swapped: "acls", added: "modes" })) {
+      await served(name);
+      assert.equal(await marks(node.mkdir(name)), mark);
+    }
+  });
+
+  it("follows shares set, and is not opened by shares reset", async () => {
+    const path = node.mkdir("home");
+    await node.start([{ name: "home", path }]);
+    await node.change("set", "home", { modes: true });
+    assert.equal(await marks(path), "modes");
+    await assert.rejects(node.change("reset", "home"), /a reset would open its files/);
+    await node.change("set", "home", { modes: false });
+    assert.deepEqual([await marks(path), await isServed("home")], ["", true]);
+    await node.change("reset", "home");
+  });
+
+  it("is marked and migrated when it is served, and withheld once a copy has dropped its attributes", async () => {
+    const path = node.mkdir("home");
+    await closing(
+      await PosixVfs.open(path, undefined, undefined, { isPortable: () => false }),
+      async (vfs) => {
+        await vfs.symlink("link", "target");
+        await vfs.setAttributes("link", { labels: { uid: 2001 } });
+      },
+    );
+    await node.start([{ name: "home", path, modes: true }]);
+    await marked(path);
+    await until("the owners are migrated", WITHIN_MS, () => existsSync(`${path}/${MIGRATED}`));
+    assert.ok(existsSync(`${path}/.holdfast-owner-link`));
+    const mark = `${path}/.holdfast/protected-by-modes`;
+    execFileSync("cp", [mark, `${mark}.copy`]);
+    renameSync(`${mark}.copy`, mark);
+    await withheld("home", "lost their extended attributes");
+    await node.change("accept", "home");
+    await served("home");
+  });
+});
