@@ -48,13 +48,16 @@ function reject(why: string): never {
   process.exit(2);
 }
 
-function chosenJobs(): Job[] {
+async function chosenJobs(): Promise<Job[]> {
   const problems = problemsOf(all, files);
   if (problems.length > 0) reject(`${problems.join("\n")}\nNext: correct test/runner/plan.ts`);
   if (minutes !== null && !(minutes > 0))
     reject(`MINUTES=${process.env["MINUTES"]} is no positive number. Next: make test-soak MINUTES=20`);
   try {
-    if (minutes !== null) return select(searchJobs(all, seededFiles(root, files)), only);
+    if (minutes !== null) {
+      const { WORLDS } = await import("../simulation/worlds.js");
+      return select(searchJobs(all, seededFiles(root, files), WORLDS), only);
+    }
     if (tier !== "soak") return select(jobsOf(tier, all, []), only);
     return select(jobsOf(tier, all, soakingFiles(root, files)), only).map((job) =>
       withSeed(job, seedOr(newSeed())),
@@ -76,7 +79,7 @@ async function run(job: Job, slot: Slot): Promise<void> {
   const failures = result.failed.map((title) => `FAILED ${name}: ${title}`);
   if (failures.length > 0) failures.push(`Repeat it: ${commandOf(job)}`);
   summary.push(...result.skipped.map((title) => `SKIPPED ${name}: ${title}`), ...failures);
-  const seed = env?.["SEED"] ? `, SEED=${env["SEED"]}` : "";
+  const seed = ["SEED", "SEEDS"].map((key) => (env?.[key] ? `, ${key}=${env[key]}` : "")).join("");
   console.log(`== ${name}: ${tally([result])} in ${secondsSince(began)}${seed}`);
   if (result.output.trim() !== "") console.log(result.output.trimEnd());
   for (const line of failures) console.log(line);
@@ -126,7 +129,7 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"])
     stopAll("interrupted");
   });
 
-const jobs = chosenJobs();
+const jobs = await chosenJobs();
 shareBuilds();
 const began = performance.now();
 console.log(`The ${tier} tier: ${jobs.length} ${jobs.length === 1 ? "job" : "jobs"}`);

@@ -71,14 +71,14 @@ describe("the search with new seeds", () => {
     const all = plan(files);
     const ran: Job[] = [];
     await search(
-      searchJobs(all, seededFiles(root, files)),
+      searchJobs(all, seededFiles(root, files), [{ name: "core", seedsForSituations: 9 }]),
       async (each) => void ran.push(each),
       () => ran.length >= 8,
     );
     const commands = ran.map(commandOf);
     assert.equal(new Set(commands).size, 8);
     assert.deepEqual([...new Set(commands.map((line) => line.replace(/\d+/g, "n")))].sort(), [
-      "make sim SEEDS=n-n",
+      "make sim WORLD=core SEEDS=n-n",
       "make test ONLY=raft/quorum SEED=n",
       "make test-slow ONLY=wire/shell.slow SEED=n",
     ]);
