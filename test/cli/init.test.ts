@@ -92,6 +92,20 @@ describe("holdfast init", () => {
     assert.match(read("cluster.yaml"), /# encrypt: true/);
   });
 
+  it("says that a key without a value turns its listener on again", async () => {
+    await run();
+    edit("  dav: null\n");
+    await refresh();
+    writeFileSync(at("cluster", "cluster.yaml"), read("cluster.yaml").replace(/^  dav: null/m, "  dav:"));
+    await refresh();
+    assert.deepEqual(said.match(/turns \w+ on/g), ["turns dav on"]);
+  });
+
+  it("takes the last of two --vip with one address", async () => {
+    await run({ vip: ["192.0.2.10", "192.0.2.10/25"] });
+    assert.match(read("cluster.yaml"), /^virtualIp: 192.0.2.10\/25$/m);
+  });
+
   it("says where a key of cluster.yaml belongs", async () => {
     await run();
     const plan = read("cluster.yaml");
@@ -312,7 +326,6 @@ describe("holdfast init", () => {
       [{ host: ["n1=192.0.2.1", "n2=192.0.2.1"] }, /two hosts have the address 192.0.2.1/],
       [{ vip: ["192.0.2.2/24"] }, /the address of n2/],
       [{ vip: ["192.0.2.10", "192.0.2"] }, /--vip is "192.0.2"/],
-      [{ vip: ["192.0.2.10", "192.0.2.10/24"] }, /192.0.2.10 is given twice/],
       [{ vip: ["192.0.2.10", "198.51.100.10"] }, /both have the VRRP router id 10/],
       [{ vip: ["192.0.2"] }, /--vip is "192.0.2"/],
       [{ storage: "zfs" }, /--storage is "zfs"/],

@@ -48,11 +48,28 @@ describe("the flags of shares add and shares set", () => {
     });
   });
 
-  it("add up lists, and reject other values that are given twice", () => {
+  it("add up lists", () => {
     assert.deepEqual(settingsFrom({ users: ["user:b", "user:c"], set: ["users=user:a"] }), {
       users: ["user:a", "user:b", "user:c"],
     });
-    for (const flags of [{ set: ["hidden=yes", "hidden=no"] }, { users: ["all", "user:a"] }])
-      assert.throws(() => settingsFrom(flags), /is given twice/);
+  });
+
+  it("take the last of two values, or an empty list, with a warning", () => {
+    for (const [flags, expected] of [
+      [{ set: ["leases=all", "leases=read"] }, { leases: "read" }],
+      [{ set: ["writers="], writers: ["user:anna"] }, { writers: ["user:anna"] }],
+      [{ writers: ["user:ben", ""] }, { writers: [] }],
+      [{ writers: ["user:ben", "none", "user:anna"] }, { writers: ["user:anna"] }],
+      [{ users: ["user:ben", "all"] }, { users: null }],
+      [{ set: ["modes=false"], modes: true }, { modes: true }],
+      [{ set: ["path=/b"] }, { path: "/b" }],
+    ] as const) {
+      const warned: string[] = [];
+      assert.deepEqual(
+        settingsFrom(flags, "/a", (field) => void warned.push(field)),
+        { path: "/a", ...expected },
+      );
+      assert.deepEqual(warned, Object.keys(expected));
+    }
   });
 });

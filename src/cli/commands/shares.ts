@@ -1,8 +1,11 @@
 import { isDeepStrictEqual } from "node:util";
 import { askAny } from "../../admin/ask.js";
 import { applyShareChange, settingOf, shareValue } from "../../admin/shares.js";
+import { warnOfRepeat } from "../../node/repeat-warning.js";
 import type { NfsExports } from "../../node/schema/nfs.js";
 import { exportText } from "../../wire/export-entries.js";
+import { printable } from "../../wire/format.js";
+import { shareKey } from "../../wire/share-key.js";
 import { listText } from "../../wire/typed-values.js";
 import { type CliContext, usageError } from "../context.js";
 import { EXIT } from "../exit-codes.js";
@@ -87,8 +90,15 @@ export async function listShares(context: CliContext): Promise<number> {
 
 const LISTS = ["users", "writers", "networks", "nfs"] as const;
 
-/** The settings that flags ask for. Lists that are given twice add up. The nodes check them, so every field of a share can be set. */
-export function settingsFrom(flags: SettingFlags): Record<string, unknown> {
+/**
+ * The settings that flags ask for. The nodes check them, so every field of a share can be set. Lists add up, but an empty one empties.
+ * Of other values the last counts, in this order: the argument `path`, `--set`, and a field's own flag.
+ */
+export function settingsFrom(
+  flags: SettingFlags,
+  path?: string,
+  warn = warnOfRepeat,
+): Record<string, unknown> {
   const ofSet = (flags.set ?? []).map((word): [string, unknown] => {
     const setting = settingOf(word);
     if (setting !== null) return setting;
@@ -100,15 +110,26 @@ export function settingsFrom(flags: SettingFlags): Record<string, unknown> {
       text === "" ? [] : shareValue(field, text, `--${field}`),
     ]),
   );
-  const settings = new Map<string, unknown>(flags.modes ? [["modes", true]] : []);
-  for (const [field, value] of [...ofSet, ...ofLists]) {
+  const ofModes: [string, unknown][] = flags.modes ? [["modes", true]] : [];
+  const settings = new Map<string, unknown>(path === undefined ? [] : [["path", path]]);
+  for (const [field, value] of [...ofSet, ...ofLists, ...ofModes]) {
     const before = settings.get(field);
-    if (Array.isArray(before) && Array.isArray(value)) settings.set(field, [...before, ...value]);
-    else if (before === undefined || before === value) settings.set(field, value);
-    else throw usageError(`${field} is given twice, with values that do not add up`, "give it once");
+    const addsUp = Array.isArray(before) && Array.isArray(value) && value.length > 0;
+    settings.set(field, addsUp ? [...before, ...value] : value);
+    if (!addsUp && before !== undefined && !isDeepStrictEqual(before, value))
+      warn(field, value === null ? "the default" : JSON.stringify(value));
   }
   if (isDeepStrictEqual(settings.get("nfs"), [])) settings.set("nfs", null);
   return Object.fromEntries(settings);
+}
+
+/** Who may read and write a share, by its lists. */
+async function accessTo(context: CliContext, name: string): Promise<string> {
+  const { shares } = await askAny(context, "ListShares", { stale: false });
+  const share = shares.find((each) => shareKey(each.name) === shareKey(name));
+  if (share === undefined) return "no such share";
+  const { users, writers } = JSON.parse(share.settings) as Row["settings"];
+  return printable(`read: ${listText(users)}; write: ${listText(writers ?? users)}`);
 }
 
 /** `holdfast shares add`, `set`, `reset`, `accept` and `remove`. */
@@ -119,9 +140,7 @@ export async function changeShare(
   flags: SettingFlags = {},
   path?: string,
 ): Promise<number> {
-  const settings = settingsFrom(flags);
-  if (path !== undefined && "path" in settings) throw usageError("the path is given twice", "give it once");
-  if (path !== undefined) settings["path"] = path;
+  const settings = settingsFrom(flags, path);
   const labels = Object.fromEntries(LISTS.flatMap((field) => (flags[field] ? [[field, `--${field}`]] : [])));
   if (action === "set" && Object.keys(settings).length === 0)
     throw usageError(
@@ -129,6 +148,8 @@ export async function changeShare(
       "add --users, --writers, --networks, --nfs or --set FIELD=VALUE",
     );
   const warn = (warning: string) => context.say(`warning: ${warning}`);
+  const showsAccess = ["add", "set", "reset"].includes(action) && ["table", "wide"].includes(context.output);
+  const before = showsAccess ? await accessTo(context, name) : "";
   const lagging = await applyShareChange(context, { action, name, settings, labels }, warn, SERVED_WITHIN_MS);
   const outcome = {
     add: "added",
@@ -138,6 +159,13 @@ export async function changeShare(
     remove: "removed; its files stay on the storage",
   }[action];
   printResponse(context, { kind: "ShareChange", share: name, action, lagging }, `share ${name} ${outcome}`);
+  if (showsAccess) {
+    context.say(`  before: ${before}`);
+    // The change is made, so a failure to read it back must not fail the command.
+    context.say(
+      `  now:    ${await accessTo(context, name).catch(() => "unknown. Next: holdfast shares list")}`,
+    );
+  }
   if (lagging.length === 0) return EXIT.ok;
   context.say(`not in effect yet at ${lagging.join(", ")}. Next: holdfast status`);
   return EXIT.degraded;

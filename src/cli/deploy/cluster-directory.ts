@@ -64,19 +64,21 @@ export class ClusterDirectory {
     return checkPlan(document.toJS(), `correct ${this.planFile}`);
   }
 
-  /** The sections that a host's bundle has now, and that the plan would leave out. */
-  sectionsLostBy(plan: Plan): string[] {
-    const lost = plan.hosts.flatMap((host) => {
+  /** The sections that the plan would take out of a host's bundle, or the listeners that it would add. */
+  sectionsTurned(how: "off" | "on", plan: Plan): string[] {
+    const turned = plan.hosts.flatMap((host) => {
       const after = configOf(plan, host);
       try {
         const before = readYamlFile(join(this.bundleOf(host), "node.yaml"), NAME_IT);
+        if (how === "on")
+          return ["smb", "nfs", "dav", "console"].filter((key) => key in after && !isMapping(before[key]));
         return Object.keys(before).filter((key) => isMapping(before[key]) && !(key in after));
       } catch {
         // There is no bundle yet, or none that a node could have read.
         return [];
       }
     });
-    return [...new Set(lost)].filter((key) => key !== "options" && key !== "labels");
+    return [...new Set(turned)].filter((key) => key !== "options" && key !== "labels");
   }
 
   /** The configuration that a host would get. Throws what its node would reject. */

@@ -1,5 +1,6 @@
 import { existsSync, mkdirSync, realpathSync, rmSync, symlinkSync } from "node:fs";
 import { dirname, join, posix } from "node:path";
+import { warnOfRepeat } from "../../node/repeat-warning.js";
 import { AccountCheck } from "../../node/principals.js";
 import { exportWarnings } from "../../node/shares/nfs-exports.js";
 import { withoutOverlaps } from "../../node/shares/overlap.js";
@@ -121,7 +122,11 @@ export async function init(
   const carried = directory.carriedFiles(plan);
   if (!options.refresh) directory.create("--dir");
   const changesVrrp = plan.hosts.length > 1 && directory.changesVrrp(plan);
-  for (const section of directory.sectionsLostBy(plan))
+  for (const section of directory.sectionsTurned("on", plan))
+    context.say(
+      `note: this refresh turns ${section} on. To keep it off, write "${section}: null" below settings`,
+    );
+  for (const section of directory.sectionsTurned("off", plan))
     context.say(
       `warning: this refresh turns ${section} off: the bundles had it, and cluster.yaml no longer gives it`,
     );
@@ -220,7 +225,13 @@ async function planOf(options: InitOptions, resolve: Resolver): Promise<Plan> {
   // A name server rotates the addresses of a name.
   const resolved = async (word: string) =>
     isDnsName(word) ? (await addressesOf(word, "--vip", resolve)).sort() : word;
-  const virtualIp = oneOrList((await Promise.all(vip.map(resolved))).flat());
+  const byAddress = new Map<string, string>();
+  for (const each of (await Promise.all(vip.map(resolved))).flat()) {
+    const address = each.replace(/\/.*/, "");
+    if ((byAddress.get(address) ?? each) !== each) warnOfRepeat(`--vip ${address}`, each);
+    byAddress.set(address, each);
+  }
+  const virtualIp = oneOrList([...byAddress.values()]);
   const dnsNames = [...(options.dnsName ?? []), ...vip.filter(isDnsName)];
   const nfs = exportsFrom(options.nfs ?? []);
   const hasNfs = nfs.length > 0;

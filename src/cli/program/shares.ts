@@ -55,7 +55,7 @@ export function addShares(program: Command): void {
         "holdfast shares set plans --set encrypt=true --set hidden=true",
         "holdfast shares set home --modes --nfs '192.0.2.0/24(rw,no_root_squash)'",
         "holdfast shares set plans --nfs 192.0.2.0/24=user:anna",
-        "holdfast shares set plans --set users=",
+        "holdfast shares set plans --users all",
       ],
     }),
   ).action(

@@ -56,7 +56,7 @@ describe("a share that both the configuration file and the cluster define", () =
 
     assert.deepEqual(await holdfast("shares", "reset", "plans"), {
       code: 0,
-      text: "share plans follows the configuration file again\n",
+      text: "share plans follows the configuration file again\n  before: read: all; write: all\n  now:    read: all; write: none\n",
     });
     assert.deepEqual(
       [await put(), (await settings())["offlineFiles"], await warnings()],
@@ -122,7 +122,10 @@ describe("a share that both the configuration file and the cluster define", () =
       "--nfs",
       "192.0.2.0/255.255.255.0(ro) = k8s",
     );
-    assert.deepEqual(changed, { code: 0, text: "share plans changed\n" });
+    assert.deepEqual(changed, {
+      code: 0,
+      text: "share plans changed\n  before: read: all; write: all\n  now:    read: user:anna user:k8s; write: user:anna user:k8s\n",
+    });
     assert.match(
       (await holdfast("shares", "list")).text,
       /USERS +WRITERS\n.* 192.0.2.0\/24\(ro\)=user:k8s +user:anna user:k8s +all\n/,
