@@ -135,7 +135,7 @@ function metadataIn(system: ExtendedAttributes, readsSamba: boolean): InodeMetad
 const FULL_BYTES = 1024 * 1024;
 /** Every storage keeps this much in the attributes of a file. */
 const ATTRIBUTES_BYTES_MIN = 512;
-const EXT4_MAGIC = 0xef53;
+export const EXT4_MAGIC = 0xef53;
 
 /** Sets an attribute. Storage limits those of one file, and reports that with the errno of a full disk, among others. */
 export async function storeAttribute(

@@ -219,7 +219,7 @@ class StreamStore {
     const link = await this.link(file);
     if (link !== null) return link.id;
     throw new HoldfastError(ErrorCode.FILE_NOT_AVAILABLE, `${file}: its attribute for streams is corrupt`, {
-      next: "remove it on the storage: setfattr -x user.holdfast.streams",
+      next: "remove it on the storage, as the nodes' user: setfattr -h -x user.holdfast.streams",
     });
   }
 

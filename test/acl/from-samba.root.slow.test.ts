@@ -149,7 +149,10 @@ describe("moving from Samba", function () {
       execFileSync("getfacl", ["-Rnp", ...PATHS.map((path) => join(share, path))], { encoding: "utf8" });
     const before = posix();
     let printed = "";
-    for (const [, ...words] of commandsOf("operating/moving-from-samba.md", /^holdfast (?!.*--mount)/)) {
+    for (const [, ...words] of commandsOf(
+      "operating/moving-from-samba.md",
+      /^holdfast (?!.*--(mount|reverse))/,
+    )) {
       assert.equal(posix(), before, "only the last command changes files");
       const output = await outputOf(holdfast(...words));
       if (words[1] === "samba") printed = output;
@@ -174,8 +177,12 @@ describe("moving from Samba", function () {
     await node.cluster.destroy();
     node = undefined;
     execFileSync("find", [share, "-name", ".holdfast*", "-prune", "-exec", "rm", "-r", "{}", "+"]);
-    await outputOf(runProgram(inside("setfacl", "--restore=office.acl")));
-    assert.equal(posix(), before);
+    const [[, ...back] = []] = commandsOf("operating/moving-from-samba.md", /--reverse/);
+    assert.match((await holdfast(...back)).stderr, /^\S+anna\/diary: .* only its owner gets access\n$/);
+    const butDiary = (text: string) => text.replace(/# file: \S+diary\n.*?\n\n/gs, "");
+    assert.equal(butDiary(posix()), butDiary(before));
+    const { uid, mode } = statSync(join(share, "anna/diary"));
+    assert.deepEqual([uid, mode & 0o077], [UIDS.anna, 0]);
   });
 
   it("reads includes, synonyms, comments and CRLF, and leaves restricted shares out", async () => {

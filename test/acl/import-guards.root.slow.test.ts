@@ -254,6 +254,29 @@ describe("the import's guards", function () {
     assert.match(problems[0]?.reason ?? "", /cannot enter it.*setfacl -m u:holdfast:x /);
   });
 
+  it("goes back without following a link, and without opening a file that has taken a recorded name", async () => {
+    make(..."back/ back/d/ back/d/f back/link back/open back/private back/tool back/same".split(" "));
+    const sh = (script: string) =>
+      execFileSync("sh", ["-ec", script], { cwd: host.path("back"), encoding: "utf8" });
+    sh(`chown 2002 private; chmod 600 private; chmod 4755 tool; setfacl -m u:2003:rw same; ln same twin
+      mkdir -m 700 ../beside; install -m 600 /dev/null ../beside/f`);
+    host.configure(`[back]\npath = ${host.path("back")}\nwriteable = yes\n`);
+    const kept = () => sh("getfacl -n . same ../beside ../beside/f");
+    const before = kept();
+    const run = (...flags: string[]) =>
+      host.holdfast("import", "files", "back", "--undo", "back.acl", ...flags);
+    await run("--apply");
+    sh("mv d moved; ln -s ../beside d; ln -sf ../beside/f link; mv private open");
+    const imported = stateOf("back");
+    const dry = await run("--reverse");
+    assert.equal(stateOf("back"), imported);
+    const { code, stderr } = await run("--reverse", "--apply");
+    assert.ok(dry.stderr.startsWith(stderr), dry.stderr);
+    assert.deepEqual([code, stderr.match(/(?<=^\/\S+\/)\w+(?=:)/gm)], [3, ["open", "tool", "moved"]]);
+    assert.equal(kept(), before);
+    assert.equal(sh("stat -c '%u %a' open tool"), `${SERVICE_ID} 600\n${ANNA} 755\n`);
+  });
+
   it("stays in its tree while entries come, go and move, and records all that it changes", async () => {
     const root = make("away/", "away/secret", "busy/");
     make(..."a/ a/1 a/2 b/ b/1 gone swapped".split(" ").map((name) => `busy/${name}`));

@@ -158,8 +158,78 @@ describe("import files --modes", function () {
     assert.equal(holdfast("home", "--undo", "acls", "--apply").status, 3);
     assert.equal(sh("getfacl -Rs home; stat -c %a home/tool; stat -c %u outside home/zero"), "755\n0\n0\n");
     await convert(true);
-    sh("setfacl --restore=acls");
+    assert.equal(holdfast("home", "--undo", "acls", "--reverse", "--apply").status, 0);
     assert.deepEqual([acls(), sh("stat -c %a home/tool")], [aclsBefore, "755\n"]);
+  });
+
+  for (const hasIds of [true, false])
+    it(`restores an ACL only where nothing has changed, from records ${hasIds ? "with" : "without"} ids`, async () => {
+      sh(`cd home; mkdir d; touch same link closed given swapped d/outside; install -m 644 /dev/null other; mkfifo pipe
+        setfacl --set u::rw,u:2003:rw,g::r,o::r same link closed given swapped pipe d/outside; chmod 644 ../outside`);
+      const before = sh("getfacl -n home/same home/pipe outside");
+      holdfast("home", "--undo", "acls", "--apply");
+      if (!hasIds) sh("sed -i '/^# id:/d' acls");
+      sh(
+        "cd home; ln -sf ../outside link; rm -r d; ln -s .. d; mv other swapped; printf '# file: /torn\\n# ow' >>../acls",
+      );
+      await asNode(async (vfs) => {
+        await vfs.setAttributes("closed", { labels: { mode: 0o600 } });
+        await vfs.setAttributes("given", { labels: { uid: 2002 } });
+      });
+      const { status, stderr } = holdfast("home", "--undo", "acls", "--reverse", "--apply");
+      const left = ["closed", "given", "link", ...(hasIds ? ["swapped"] : [])];
+      assert.deepEqual([status, stderr.match(/\w+(?=: it was replaced)/g)], [3, left]);
+      assert.match(stderr, /d\/outside: it was moved or deleted/);
+      assert.equal(sh("getfacl -n home/same home/pipe outside"), before);
+      assert.equal(sh(`cd home; getfacl -s ${left.join(" ")}; stat -c %a closed`), "600\n");
+    });
+
+  it("rejects records that a user could have written, that are damaged, or of another tree", () => {
+    sh("setfacl -m u:2003:r home/team/plan");
+    holdfast("home", "--undo", "acls", "--apply");
+    const imported = onStorage();
+    for (const [damage, error] of [
+      ["chown 2001 copy", /can be changed by other users/],
+      ["sed -i /^other/d copy", /no valid record at line 1/],
+      ["sed -i s,/home/,/homes/, copy", /has no record of/],
+    ] as const) {
+      sh(`rm -f copy; cp acls copy; ${damage}`);
+      assert.match(holdfast("home", "--undo", "copy", "--reverse", "--apply").stderr, error);
+    }
+    assert.deepEqual(onStorage(), imported);
+  });
+
+  it("closes a directory to the users whom its default ACL has kept out, until the way back", async () => {
+    sh(
+      `cd home; mkdir -m 775 d1 d2 d3; setfacl -dm o::- d1; setfacl -dm u:2003:- d2; setfacl -dm g:400:rwx d3`,
+    );
+    const before = sh("getfacl -n home/d?");
+    holdfast("home", "--undo", "acls", "--apply");
+    assert.deepEqual(
+      (await served()).filter((line) => line.startsWith("d")),
+      ["d1 0:0 770", "d2 0:0 700", "d3 0:0 775"],
+    );
+    holdfast("home", "--undo", "acls", "--reverse", "--apply");
+    assert.equal(sh("getfacl -n home/d?"), before);
+  });
+
+  it("names capabilities and full attributes in a dry run, and imports the other files", () => {
+    sh("truncate -s 8M disk; mkfs.ext4 -q -b 4096 -O ^has_journal disk; mkdir ext4; mount -o loop disk ext4");
+    try {
+      sh(`cd ext4; touch full tool; chown 2001 full
+        setfattr -n security.capability -v 0x0100000200200000000000000000000000000000 tool
+        setfattr -n user.large -v $(printf %03900d 1) full
+        i=0; while setfattr -n user.$i full 2>/dev/null; do i=$((i + 1)); done`);
+      assert.match(
+        holdfast("ext4").stderr,
+        /full: .* may leave no room.*\n.*tool: it loses its file capabilities/,
+      );
+      assert.match(holdfast("ext4", "--apply").stderr, /full: the storage has no room.*\nDone/);
+      assert.equal(sh("stat -c %u ext4/full ext4/tool"), `2001\n${SERVICE_ID}\n`);
+      assert.equal(holdfast("ext4", "--reverse", "--apply").status, 0);
+    } finally {
+      sh("umount ext4");
+    }
   });
 
   it("grants no user what the kernel has denied by an ACL", async () => {

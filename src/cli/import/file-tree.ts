@@ -4,10 +4,10 @@ import { encodeNtacl } from "../../acl/ntacl.js";
 import { isWithin } from "../../runtime/is-within.js";
 import { type ExtendedAttributes, NTACL, SAMBA_NTACL } from "../../vfs/extended-attributes.js";
 import { NAME as DOS_INFO, type InodeMetadata } from "../../vfs/metadata.js";
-import { errnoOf } from "../../wire/errno.js";
 import { HoldfastError } from "../../wire/errors.js";
 import { type Converter, OPEN_PLACE, type Place } from "./descriptors.js";
 import { dosInfoOf } from "./dos-attributes.js";
+import { isNoRoom, reportAttributes } from "./file-attributes.js";
 import { NOT_UTF8, type Report, reportIfClosed, reportSkipped, type Severity } from "./findings.js";
 import {
   ACCESS_ACL,
@@ -15,13 +15,13 @@ import {
   DEFAULT_ACL,
   type Ownership,
   readOwnership,
-  restoreRecord,
   type UnixUser,
   unmasked,
 } from "./posix-acl.js";
 import type { TakenShare } from "./shares.js";
 import { hasModule, isYes, optionOf } from "./smb-conf.js";
 import { storedAcl } from "./stored-acl.js";
+import { recordText } from "./undo-file.js";
 import { directoriesAbove, type Entry, hasUtf8Name, naming, shown, walk } from "./walk.js";
 
 export interface TreeParts {
@@ -61,7 +61,7 @@ export class FileTree {
     const counts = { fromSamba: 0, fromPosix: 0, done: 0 };
     const count = ({ entry, origin, ownership }: Examined) => {
       counts[origin] += 1;
-      if (origin !== "done") this.parts.record(restoreRecord(entry.path, ownership));
+      if (origin !== "done") this.parts.record(recordText(entry.path, ownership));
     };
     const links = new Map<
       bigint,
@@ -69,6 +69,7 @@ export class FileTree {
     >();
     await this.eachFile(async (file) => {
       const { stats, path } = file.entry;
+      if (file.origin !== "done") await reportAttributes(this.parts.system, this.parts.report, file.entry);
       if (stats.isDirectory() || stats.nlink === 1n) return count(file);
       const link = links.get(stats.ino) ?? {
         first: file,
@@ -105,7 +106,7 @@ export class FileTree {
           entry.path,
           "it was moved or deleted during the import, and is left as it is",
         );
-      if (!isSurveyed && origin !== "done") this.parts.record(restoreRecord(entry.path, ownership));
+      if (!isSurveyed && origin !== "done") this.parts.record(recordText(entry.path, ownership));
       await this.change(file);
     }, true);
   }
@@ -143,7 +144,7 @@ export class FileTree {
   }
 
   /** Samba's users had to pass the directories above the share. The nodes have to as well. */
-  private async placeOfRoot(): Promise<Place> {
+  async placeOfRoot(): Promise<Place> {
     const { share, system, converter, node, report } = this.parts;
     const { root, top } = share.directory;
     let { reach } = OPEN_PLACE;
@@ -158,19 +159,25 @@ export class FileTree {
   }
 
   private async examine(entry: Entry, place: Place): Promise<Examined> {
-    const { system, converter, share, node } = this.parts;
-    const { parameters } = share;
+    const { system, node } = this.parts;
     const ownership = await readOwnership(system, entry.name, entry.stats);
-    const closed = {
-      entry,
-      ownership,
-      attribute: FOR_NOBODY,
-      inside: { reach: new Set<string>(), sticky: null },
-    };
     if (!hasUtf8Name(entry)) this.report("problem", entry.path, NOT_UTF8);
     // The attribute alone proves nothing: Samba lets clients write `user.` attributes.
     if (ownership.uid === node.uid && (await system.get(entry.name, NTACL)) !== null)
-      return { ...closed, origin: "done" };
+      return {
+        entry,
+        ownership,
+        origin: "done",
+        attribute: FOR_NOBODY,
+        inside: { reach: new Set(), sticky: null },
+      };
+    return this.translate(entry, ownership, place);
+  }
+
+  /** What the import gives a file that has these POSIX permissions. Changes nothing. */
+  async translate(entry: Entry, ownership: Ownership, place: Place): Promise<Examined> {
+    const { system, converter, share } = this.parts;
+    const { parameters } = share;
     const source = optionOf(parameters, "acl_xattr:security_acl_name") ?? SAMBA_NTACL;
     const value = hasModule(parameters, "acl_xattr") ? await system.get(entry.name, source) : null;
     const directory = entry.kind === "directory";
@@ -195,7 +202,13 @@ export class FileTree {
       if (!(error instanceof HoldfastError)) throw error;
       this.report("problem", entry.path, `${error.message}; ${ONLY_ADMINISTRATORS}`);
       const reach = directory ? converter.through(ownership, place.reach) : null;
-      return { ...closed, origin: value ? "fromSamba" : "fromPosix", inside: { reach, sticky: null } };
+      return {
+        entry,
+        ownership,
+        attribute: FOR_NOBODY,
+        origin: value ? "fromSamba" : "fromPosix",
+        inside: { reach, sticky: null },
+      };
     }
   }
 
@@ -208,7 +221,7 @@ export class FileTree {
       await metadata.change(name, await dosInfoOf(system, entry, share.parameters));
     if (!isDone) {
       await system.set(name, NTACL, attribute).catch((error: unknown) => {
-        if (!["ENOSPC", "E2BIG", "ERANGE"].includes(errnoOf(error))) throw error;
+        if (!isNoRoom(error)) throw error;
         this.report(
           "problem",
           entry.path,

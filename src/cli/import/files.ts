@@ -1,13 +1,9 @@
 import { appendFileSync, closeSync, fsyncSync, openSync } from "node:fs";
-import { resolve } from "node:path";
-import { isWithin } from "../../runtime/is-within.js";
-import { realPathOf } from "../../runtime/real-path.js";
 import { type ExtendedAttributes, extendedAttributes } from "../../vfs/extended-attributes.js";
 import { inodeMetadata } from "../../vfs/metadata.js";
 import { markTree } from "../../vfs/shares/protection.js";
 import { printable } from "../../wire/format.js";
 import { shareKey } from "../../wire/share-key.js";
-import { quoted } from "../../wire/shell.js";
 import { type CliContext, usageError } from "../context.js";
 import { printResponse } from "../document.js";
 import { EXIT } from "../exit-codes.js";
@@ -17,9 +13,11 @@ import { FileTree } from "./file-tree.js";
 import { Findings } from "./findings.js";
 import { ACCESS_ACL, type UnixUser } from "./posix-acl.js";
 import { lookUp, run } from "./programs.js";
+import { type RestoreParts, restoreTree } from "./restore-tree.js";
 import { parseMounts, type VolumeMount } from "./share-directory.js";
 import { type TakenShare, translateShares } from "./shares.js";
 import { readSmbConf, type SmbConf } from "./smb-conf.js";
+import { checkUndoFile, readUndoFile } from "./undo-file.js";
 import { naming } from "./walk.js";
 
 export interface ImportFilesOptions {
@@ -39,7 +37,8 @@ export async function importFiles(
   options: ImportFilesOptions,
 ): Promise<number> {
   const { apply = false, undo = "" } = options;
-  if (options.reverse) throw usageError("--reverse needs --modes", "add --modes");
+  if (options.reverse && undo === "")
+    throw usageError("--reverse needs the records of the import", "add its --undo FILE, or --modes");
   if (apply && undo === "")
     throw usageError(
       "--apply changes owners and modes, and needs a file to record them in",
@@ -55,15 +54,13 @@ export async function importFiles(
   const metadata = (await inodeMetadata()) ?? noAttributes();
   if (top !== "/" || share.parameters.get("vfs objects")?.includes("glusterfs_fuse"))
     await checkShowsAcls(system, root);
+  const parts = { share, converter: new Converter(share, accounts), system, metadata, node };
+  if (options.reverse) return reverse(context, { ...parts, accounts }, undo, apply);
   if (apply) await checkUndoFile(root, undo);
   const findings = new Findings();
   const record = apply ? await naming(undo, async () => openSync(undo, "a", 0o600)) : null;
   const tree = new FileTree({
-    share,
-    converter: new Converter(share, accounts),
-    system,
-    metadata,
-    node,
+    ...parts,
     report: findings.report,
     record: (text) => record === null || appendFileSync(record, text),
   });
@@ -92,13 +89,37 @@ export async function importFiles(
     findings.say(context);
     context.say(
       apply
-        ? printable(`Done. The old owners and modes are recorded in ${quoted(undo)}`)
+        ? "Done. To get the old owners and modes back, add --reverse."
         : "Dry run. To change the files, stop Samba and add --undo FILE --apply.",
     );
     return problems.length === 0 ? EXIT.ok : EXIT.degraded;
   } finally {
     if (record !== null) closeSync(record);
   }
+}
+
+async function reverse(
+  context: CliContext,
+  parts: Omit<RestoreParts, "records" | "report">,
+  undo: string,
+  apply: boolean,
+): Promise<number> {
+  const { root } = parts.share.directory;
+  const records = await readUndoFile(root, undo);
+  if (records === null)
+    throw usageError(printable(`there is no file ${undo}`), "name the file that the import has written");
+  const findings = new Findings();
+  const changed = await restoreTree({ ...parts, records, report: findings.report }, apply);
+  if (apply) run("sync", "--file-system", root);
+  const { problems, notes } = findings;
+  printResponse(
+    context,
+    { kind: "FilesRestore", applied: apply, path: root, changed, problems, notes },
+    printable(`${root}: ${changed} files ${apply ? "have" : "would get"} their owners back`),
+  );
+  findings.say(context);
+  if (!apply) context.say("Dry run. To change the files, stop serving the share and add --apply.");
+  return problems.length === 0 ? EXIT.ok : EXIT.degraded;
 }
 
 /** Without its ACL, a file's mode would pass the mask off as the group's permissions. */
@@ -108,11 +129,6 @@ export async function checkShowsAcls(system: ExtendedAttributes, root: string): 
       `the mount of ${root} hides POSIX ACLs`,
       "mount it with the option acl; for ceph-fuse, with client_acl_type=posix_acl",
     );
-}
-
-export async function checkUndoFile(root: string, undo: string): Promise<void> {
-  if (isWithin(root, await realPathOf(resolve(undo))))
-    throw usageError(`${undo} would be a file of the share`, "name one outside it with --undo");
 }
 
 async function takenShare(

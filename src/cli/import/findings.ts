@@ -95,7 +95,9 @@ export function reportSkipped(report: Report, { kind, path: bytes, stats }: Entr
 
 /** Reports a directory above the share if the nodes cannot pass it. */
 export function reportIfClosed(report: Report, path: string, directory: Ownership, node: UnixUser): void {
-  const command = `setfacl -m ${quoted(`u:${node.name}:x`)} ${quoted(path)}`;
+  // A user may replace a part of the path by a link before root runs this.
+  const enter = `cd -P ${quoted(path)} && [ "$PWD" = ${quoted(path)} ]`;
+  const command = `(${enter} && setfacl -m ${quoted(`u:${node.name}:x`)} .)`;
   if ((bitsFor(node, directory) & 1) === 0)
     report("problem", path, `the nodes' user cannot enter it, and so cannot serve the share: ${command}`);
 }

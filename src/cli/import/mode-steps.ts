@@ -19,14 +19,19 @@ import { toVfsStat } from "../../vfs/posix-stat.js";
 import { readInodeRecord, removeInodeRecord, writeInodeRecord } from "../../vfs/inode-records.js";
 import { ownerRecordOf, readOwnerRecord } from "../../vfs/owner-records.js";
 import {
+  aclOfMode,
   hasAcl,
+  hasSameAcls,
   modeWithinAcl,
+  modeWithinDefaultAcl,
   type Ownership,
   readOwnership,
   removeAcls,
   type UnixUser,
+  writeAcls,
 } from "./posix-acl.js";
 import { type Entry, hasUtf8Name, shown as textOf } from "./walk.js";
+import type { UndoRecord } from "./undo-file.js";
 
 export interface StepParts {
   readonly system: ExtendedAttributes;
@@ -87,7 +92,7 @@ export async function examine(parts: StepParts, entry: Entry, isRoot: boolean): 
 
 /** The mode that an import gives. */
 export function importedMode({ stored, shown }: Examined): number {
-  return modeWithinAcl(shown.mode, stored.acl);
+  return modeWithinDefaultAcl(modeWithinAcl(shown.mode, stored.acl), stored.defaultAcl);
 }
 
 /** Empty: it was imported before, or a node has made it. */
@@ -142,6 +147,34 @@ export function reverseSteps(parts: StepParts, file: Examined): Step[] {
     ...(stats.isFile() ? [() => metadata.markReadOnly(name, false)] : []),
     () => system.remove(name, LABELS),
   ];
+}
+
+/** Follows `reverseSteps`. Null: it is not the recorded file, or no longer has the permissions that the import gave it. */
+export function aclSteps(
+  { system }: StepParts,
+  { entry, stored, shown }: Examined,
+  record: UndoRecord,
+): Step[] | null {
+  if (hasSameAcls(stored, record)) return [];
+  const { fileId, defaultAcl } = record;
+  const isSameFile =
+    entry.kind !== "link" &&
+    (defaultAcl.length === 0 || entry.kind === "directory") &&
+    (fileId === undefined || fileId === toVfsStat(entry.stats).fileId);
+  // The import of 0.3.0 gave the first of these modes.
+  const withinAcl = modeWithinAcl(record.mode, record.acl);
+  const hasSameMode = [withinAcl, modeWithinDefaultAcl(withinAcl, defaultAcl)].includes(shown.mode);
+  // An interrupted run may have restored the default ACL alone.
+  const hasNewAcl = hasAcl(stored) && !hasSameAcls(stored, { ...record, acl: aclOfMode(stored.mode) });
+  const isUnchanged = hasSameMode && !hasNewAcl && shown.uid === record.uid && shown.gid === record.gid;
+  return isSameFile && isUnchanged ? [() => writeAcls(system, entry.name, record)] : null;
+}
+
+/** For a file that keeps its owner on the storage. The nodes would believe its attribute, and take its ACL's mask for the group's bits. */
+export async function leaveToOwner({ system }: StepParts, file: Examined): Promise<void> {
+  const { entry, stored } = file;
+  await system.remove(entry.name, LABELS);
+  if (hasAcl(stored)) await removeAcls(system, entry.name, stored, importedMode(file));
 }
 
 function hasRecord({ kind }: Entry): boolean {

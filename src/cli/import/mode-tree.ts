@@ -4,25 +4,32 @@ import { EFFECTS_DIRECTORY } from "../../vfs/paths.js";
 import { MIGRATED, OWNERS } from "../../vfs/inode-records.js";
 import { removeIfThere } from "../../vfs/names.js";
 import { markTree, unmarkTree } from "../../vfs/shares/protection.js";
+import { toVfsStat } from "../../vfs/posix-stat.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { printable } from "../../wire/format.js";
+import { isNoRoom, reportAttributes } from "./file-attributes.js";
 import { NOT_UTF8, type Report, reportIfClosed, reportSkipped } from "./findings.js";
 import {
+  aclSteps,
   examine,
   type Examined,
   importedMode,
   importSteps,
+  leaveToOwner,
   reverseSteps,
   type Step,
   type StepParts,
 } from "./mode-steps.js";
-import { hasAcl, readOwnership, restoreRecord } from "./posix-acl.js";
+import { hasAcl, readOwnership } from "./posix-acl.js";
+import { recordText, reportMissing, type UndoRecords } from "./undo-file.js";
 import { directoriesAbove, type Entry, hasUtf8Name, naming, shown, walk } from "./walk.js";
 
 export interface ModeTreeParts extends StepParts {
   /** Absolute, and without symbolic links. */
   readonly root: string;
   readonly reverse: boolean;
+  /** With `reverse`: the ACLs to restore. */
+  readonly records?: UndoRecords | null | undefined;
   readonly report: Report;
 }
 
@@ -30,10 +37,13 @@ export interface Survey {
   /** Both count names. */
   pending: number;
   done: number;
-  /** For `setfacl --restore`: one for each file that loses an ACL. */
+  /** For the undo file: one for each file that loses an ACL. */
   readonly aclRecords: string[];
 }
 
+const NO_ROOM =
+  "the storage has no room for its attributes, so it keeps its owner and users may lose access: make room, and run the command again";
+const CHANGED = "it was replaced or got other permissions since the import, so its POSIX ACL is not restored";
 const SET_ID_BITS = 0o6000;
 const OTHERS_WRITE = 0o022;
 
@@ -45,7 +55,7 @@ export class ModeTree {
 
   /** Changes nothing. */
   async survey(): Promise<Survey> {
-    const { root, reverse } = this.parts;
+    const { root, reverse, records, system, report } = this.parts;
     await naming(root, async () => this.checkOwnDirectories(false));
     await naming(root, () => this.checkAbove());
     const survey: Survey = { pending: 0, done: 0, aclRecords: [] };
@@ -55,8 +65,11 @@ export class ModeTree {
       if (!reverse) this.reportLosses(file, survey);
     };
     const linked: Examined[] = [];
+    const found = new Set<string>();
     await this.eachFile(async (file, steps) => {
-      const { stats } = file.entry;
+      const { stats, path } = file.entry;
+      if (records?.has(path)) found.add(path);
+      if (!reverse && steps.length > 0) await reportAttributes(system, report, file.entry);
       if (steps.length === 0) survey.done += 1;
       else if (stats.isDirectory() || stats.nlink === 1n) count(file);
       else {
@@ -65,6 +78,7 @@ export class ModeTree {
       }
     });
     linked.forEach(count);
+    if (records) reportMissing(report, records, found);
     return survey;
   }
 
@@ -82,9 +96,15 @@ export class ModeTree {
           shown(entry.path),
           "it was moved or deleted meanwhile: run the command again",
         );
-      for (const step of steps) {
-        await step();
-        onStep(visited);
+      try {
+        for (const step of steps) {
+          await step();
+          onStep(visited);
+        }
+      } catch (error) {
+        if (!isNoRoom(error) || reverse || file.isRoot || file.stored.uid === node.uid) throw error;
+        await leaveToOwner(this.parts, file);
+        this.parts.report("problem", shown(entry.path), NO_ROOM);
       }
       if (!file.isRoot || reverse) return;
       this.checkOwnDirectories(true);
@@ -108,10 +128,18 @@ export class ModeTree {
       if (!hasUtf8Name(entry)) report("problem", shown(path), NOT_UTF8);
       if (kind === "directory" && reverse) await entry.eachChild(visit);
       const file = await examine(parts, entry, isRoot);
-      await handle(file, (reverse ? reverseSteps : importSteps)(parts, file));
+      await handle(file, reverse ? this.stepsBack(file) : importSteps(parts, file));
       if (kind === "directory" && !reverse) await entry.eachChild(visit);
     };
     return walk({ root, snapshots: null }, (entry) => visit(entry, true));
+  }
+
+  private stepsBack(file: Examined): Step[] {
+    const { parts } = this;
+    const record = parts.records?.get(file.entry.path);
+    const acls = record ? aclSteps(parts, file, record) : [];
+    if (acls === null) parts.report("problem", shown(file.entry.path), CHANGED);
+    return [...reverseSteps(parts, file), ...(acls ?? [])];
   }
 
   /** Inode records are believed, so no user may have made their directory. Root owns it if an earlier run ended before its chown. */
@@ -171,6 +199,12 @@ export class ModeTree {
       report(`it loses its setuid or setgid bit, and gets mode ${mode}`);
     if (!hasAcl(stored)) return;
     report(`it loses its POSIX ACL, and gets mode ${mode}, which grants no user more`);
-    aclRecords.push(restoreRecord(entry.path, { ...stored, ...file.shown }));
+    if (stored.defaultAcl.length > 0)
+      report(
+        "its default ACL no longer limits new files, which may grant more to the users who can still enter it",
+      );
+    aclRecords.push(
+      recordText(entry.path, { ...stored, ...file.shown, fileId: toVfsStat(entry.stats).fileId }),
+    );
   }
 }

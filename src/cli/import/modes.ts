@@ -8,10 +8,11 @@ import { type CliContext, usageError } from "../context.js";
 import { printResponse } from "../document.js";
 import { EXIT } from "../exit-codes.js";
 import { Progress } from "../progress.js";
-import { checkShowsAcls, checkUndoFile, type ImportFilesOptions, noAttributes, nodeUser } from "./files.js";
+import { checkShowsAcls, type ImportFilesOptions, noAttributes, nodeUser } from "./files.js";
 import { Findings } from "./findings.js";
 import { ModeTree } from "./mode-tree.js";
 import { run } from "./programs.js";
+import { checkUndoFile, readUndoFile } from "./undo-file.js";
 import { FUSE_MAGIC, naming } from "./walk.js";
 
 /** `holdfast import files --modes`: moves the owners and modes of a tree into Holdfast's POSIX attributes, or back. */
@@ -20,23 +21,35 @@ export async function importModes(
   directory: string,
   options: ImportFilesOptions,
 ): Promise<number> {
-  const { apply = false, reverse = false } = options;
+  const { apply = false, reverse = false, undo = "" } = options;
   const node = nodeUser(options.nodeUser);
   if (apply && process.geteuid?.() !== 0)
     throw usageError("only root can change the owners of files", "run it with sudo");
   const system = (await extendedAttributes()) ?? noAttributes();
   const metadata = (await inodeMetadata()) ?? noAttributes();
   const root = await naming(directory, () => rootOf(directory, system));
-  if (!reverse && statfsSync(root).type === FUSE_MAGIC) await checkShowsAcls(system, root);
+  const records = reverse && undo !== "" ? await readUndoFile(root, undo) : undefined;
+  if ((!reverse || records) && statfsSync(root).type === FUSE_MAGIC) await checkShowsAcls(system, root);
   const findings = new Findings();
+  // An import that has found no ACL has written no file.
+  if (records === null) findings.report("note", undo, "there is no such file, so no POSIX ACL is restored");
   const vfs = await PosixVfs.open(root);
   try {
-    const tree = new ModeTree({ root, reverse, node, system, metadata, vfs, report: findings.report });
+    const tree = new ModeTree({
+      root,
+      reverse,
+      records,
+      node,
+      system,
+      metadata,
+      vfs,
+      report: findings.report,
+    });
     const { pending, done, aclRecords } = await tree.survey();
     findings.say(context);
     if (apply) {
       findings.rejectObstacles();
-      await saveAcls(root, aclRecords, options.undo);
+      await saveAcls(root, aclRecords, undo);
       const total = context.output === "table" ? pending + done : null;
       const progress = new Progress(process.stderr, { name: root, total, unit: "files" });
       await tree.convert((visited) => progress.at(visited)).finally(() => progress.end());
@@ -71,7 +84,7 @@ async function rootOf(directory: string, system: ExtendedAttributes): Promise<st
   return root;
 }
 
-async function saveAcls(root: string, records: readonly string[], undo = ""): Promise<void> {
+async function saveAcls(root: string, records: readonly string[], undo: string): Promise<void> {
   if (records.length === 0) return;
   if (undo === "")
     throw usageError("nothing is changed: POSIX ACLs would be lost", "add --undo FILE to record them");
@@ -79,10 +92,10 @@ async function saveAcls(root: string, records: readonly string[], undo = ""): Pr
   await naming(undo, async () => appendFileSync(undo, records.join(""), { mode: 0o600, flush: true }));
 }
 
-function lastLine({ apply, reverse }: ImportFilesOptions, hasAcls: boolean): string {
+function lastLine({ apply, reverse, undo }: ImportFilesOptions, hasAcls: boolean): string {
   if (apply)
     return reverse
-      ? "Done. The files have their owners and modes on the storage."
+      ? `Done. The files have their owners and modes on the storage.${undo ? "" : " If the import has recorded POSIX ACLs, run this again with its --undo FILE."}`
       : "Done. Serve it with modes: true. To get the owners and modes back, add --reverse.";
   return `Dry run. To change the files, stop ${reverse ? "serving the share" : "the NFS server"} and add ${hasAcls ? "--undo FILE " : ""}--apply.`;
 }

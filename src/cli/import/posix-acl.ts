@@ -1,4 +1,4 @@
-/** POSIX ACLs as Linux keeps them in extended attributes, and as getfacl prints them. */
+/** POSIX ACLs as Linux keeps them in extended attributes. */
 import type { BigIntStats } from "node:fs";
 import type { PosixPermissions } from "../../acl/posix.js";
 import type { ExtendedAttributes } from "../../vfs/extended-attributes.js";
@@ -8,6 +8,8 @@ export const ACCESS_ACL = "system.posix_acl_access";
 export const DEFAULT_ACL = "system.posix_acl_default";
 
 export const Tag = { OWNER: 0x1, USER: 0x2, OWNING_GROUP: 0x4, GROUP: 0x8, MASK: 0x10, OTHER: 0x20 } as const;
+/** The id of an entry that names no user or group. */
+export const NO_ID = 0xffff_ffff;
 const ACL_VERSION = 2;
 const HEADER_BYTES = 4;
 const ENTRY_BYTES = 8;
@@ -46,6 +48,22 @@ function decodeAcl(value: Buffer): PosixAcl {
     const at = HEADER_BYTES + ENTRY_BYTES * i;
     return { tag: value.readUInt16LE(at), bits: value.readUInt16LE(at + 2), id: value.readUInt32LE(at + 4) };
   });
+}
+
+function encodeAcl(acl: PosixAcl): Buffer {
+  const value = Buffer.alloc(HEADER_BYTES + ENTRY_BYTES * acl.length);
+  value.writeUInt32LE(ACL_VERSION);
+  for (const [i, { tag, bits, id }] of acl.entries()) {
+    const at = HEADER_BYTES + ENTRY_BYTES * i;
+    value.writeUInt16LE(tag, at);
+    value.writeUInt16LE(bits, at + 2);
+    value.writeUInt32LE(isNamed(tag) ? id : NO_ID, at + 4);
+  }
+  return value;
+}
+
+export function isNamed(tag: number): boolean {
+  return tag === Tag.USER || tag === Tag.GROUP;
 }
 
 export function aclOfMode(mode: number): PosixAcl {
@@ -108,6 +126,16 @@ export function modeWithinAcl(mode: number, acl: PosixAcl): number {
   return mode & (0o7700 | (common(Tag.OWNING_GROUP, Tag.USER) << 3) | common(Tag.OTHER, Tag.USER, Tag.GROUP));
 }
 
+/**
+ * Without its default ACL, new files in a directory get their modes from the client, which usually lets all users read. So the
+ * directory itself has to keep out the group, or the others, if the default ACL has kept one of them from reading.
+ */
+export function modeWithinDefaultAcl(mode: number, defaultAcl: PosixAcl): number {
+  if (defaultAcl.length === 0) return mode;
+  const ofNewFiles = modeWithinAcl(modeOf(defaultAcl), defaultAcl);
+  return mode & (0o7700 | (ofNewFiles & 0o040 ? 0o070 : 0) | (ofNewFiles & 0o004 ? 0o007 : 0));
+}
+
 /** Linux turns an ACL of three entries into a mode, in one step. The removal of an ACL would give its mask to the group. */
 export async function removeAcls(
   system: ExtendedAttributes,
@@ -115,15 +143,22 @@ export async function removeAcls(
   { defaultAcl }: Ownership,
   mode: number,
 ): Promise<void> {
-  const acl = aclOfMode(mode);
-  const value = Buffer.alloc(HEADER_BYTES + ENTRY_BYTES * acl.length, 0xff);
-  value.writeUInt32LE(ACL_VERSION);
-  for (const [i, { tag, bits }] of acl.entries()) {
-    value.writeUInt16LE(tag, HEADER_BYTES + ENTRY_BYTES * i);
-    value.writeUInt16LE(bits, HEADER_BYTES + ENTRY_BYTES * i + 2);
-  }
-  await system.set(name, ACCESS_ACL, value);
+  await system.set(name, ACCESS_ACL, encodeAcl(aclOfMode(mode)));
   if (defaultAcl.length > 0) await system.remove(name, DEFAULT_ACL);
+}
+
+/** Also sets the permission bits of the mode. The default ACL comes first, because it lets no user in. */
+export async function writeAcls(
+  system: ExtendedAttributes,
+  name: string,
+  { acl, defaultAcl }: Ownership,
+): Promise<void> {
+  if (defaultAcl.length > 0) await system.set(name, DEFAULT_ACL, encodeAcl(defaultAcl));
+  await system.set(name, ACCESS_ACL, encodeAcl(acl));
+}
+
+export function hasSameAcls(a: Ownership, b: Ownership): boolean {
+  return encodeAcl(a.acl).equals(encodeAcl(b.acl)) && encodeAcl(a.defaultAcl).equals(encodeAcl(b.defaultAcl));
 }
 
 type Sids = Pick<SambaAccounts, "sidOfUid" | "sidOfGid">;
@@ -171,37 +206,6 @@ export function bitsFor(user: UnixUser, { uid, gid, acl }: Ownership): number {
   return user.uid === 0
     ? 7
     : (classes.find((each) => each.length > 0) ?? []).reduce((all, { bits }) => all | bits, 0);
-}
-
-const TAG_NAMES = new Map<number, string>([
-  [Tag.OWNER, "user"],
-  [Tag.USER, "user"],
-  [Tag.OWNING_GROUP, "group"],
-  [Tag.GROUP, "group"],
-  [Tag.MASK, "mask"],
-  [Tag.OTHER, "other"],
-]);
-
-/** A record for `setfacl --restore`. `path` is in Latin-1, one character a byte. */
-export function restoreRecord(path: string, { uid, gid, mode, acl, defaultAcl }: Ownership): string {
-  const letters = (bits: number, all: string) =>
-    all.replace(/./g, (letter, i: number) => (bits & (4 >> i) ? letter : "-"));
-  const lines = (entries: PosixAcl, prefix: string) =>
-    entries.map(({ tag, bits, id }) => {
-      const named = tag === Tag.USER || tag === Tag.GROUP;
-      return `${prefix}${TAG_NAMES.get(tag)}:${named ? id : ""}:${letters(bits, "rwx")}`;
-    });
-  const escaped = path.replace(
-    /[^!-[\]-~]/g,
-    (byte) => `\\${byte.charCodeAt(0).toString(8).padStart(3, "0")}`,
-  );
-  const head = [
-    `# file: ${escaped}`,
-    `# owner: ${uid}`,
-    `# group: ${gid}`,
-    `# flags: ${letters(mode >> 9, "sst")}`,
-  ];
-  return `${[...head, ...lines(acl, ""), ...lines(defaultAcl, "default:")].join("\n")}\n\n`;
 }
 
 /** The bits that an ACL grants to every user but the owner, whatever the user's groups. */

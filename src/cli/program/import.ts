@@ -51,6 +51,7 @@ export function addImport(program: Command): void {
     examples: [
       "holdfast import files office",
       "holdfast import files office --undo office.acl --apply",
+      "holdfast import files office --undo office.acl --reverse --apply",
       "holdfast import files --modes /srv/home --apply",
       "holdfast import files --modes /srv/home --reverse --apply",
     ],
@@ -64,7 +65,7 @@ export function addImport(program: Command): void {
         "mount",
       ]),
     )
-    .option("--reverse", "with --modes: give the files back to their owners")
+    .option("--reverse", "give the files back to their owners, with what --undo has recorded")
     .option("--node-user <name>", "the Unix user that runs the nodes, or UID:GID", "holdfast")
     .option("--undo <file>", "where to record the old owners and modes; with --modes, POSIX ACLs")
     .option("--apply", "change the files")

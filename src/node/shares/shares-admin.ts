@@ -222,7 +222,7 @@ class SharesAdmin {
     if (isInUse(this.parts.replica.state, name))
       throw notNow(
         `share ${name} has open files`,
-        `holdfast shares set ${quoted(name)} --users '' closes them and locks clients out`,
+        `holdfast shares set ${quoted(name)} --users none --writers none closes them and locks clients out`,
       );
   }
 
@@ -340,9 +340,13 @@ class SharesAdmin {
       if (!(await stat(path)).isDirectory()) throw new Error("it is not a directory");
       await access(path, constants.R_OK | constants.W_OK | constants.X_OK);
     } catch (error) {
+      // Inside a share, a client could put a link where root is about to change the owner.
+      const outer = this.all.find((other) => other.path !== path && isWithin(other.path, path));
       throw notNow(
         `${where}: ${(error as Error).message}`,
-        `on a host: install -d -o ${process.getuid?.()} ${quoted(path)}`,
+        outer
+          ? `choose a directory outside the share ${outer.name}`
+          : `on a host: install -d -o ${process.getuid?.()} ${quoted(path)}`,
       );
     }
     const own = await realPathOf(path);
