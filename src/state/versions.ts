@@ -133,6 +133,12 @@ const FEATURES = {
   peerReports: 12,
   /** Nodes mark a tree that has modes or ACLs, and keep the owner of a link, FIFO or socket beside it. */
   portableTrees: 12,
+  /** A parked append, truncation or overwrite raises its write barrier at its own node too. */
+  parkedBarrierDrains: 12,
+  /** The state checks an append against locks, and a lock waits for an effect in its range. */
+  locksOrderEffects: 12,
+  /** A lease is granted behind a write barrier. */
+  leaseBarriers: 12,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -69,7 +69,10 @@ describe("the stat that an open takes before its grant", () => {
         await alice.write(open, 0, "abc");
         await end(open);
       };
-      assert.equal((await bobOpens()).info?.size, 3);
+      const opening = bobOpens();
+      await quiet();
+      world.catchUp();
+      assert.equal((await opening).info?.size, 3);
     });
 
   it("does not hide another client's change from a close, before this node has heard of it", async () => {

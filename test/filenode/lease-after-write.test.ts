@@ -4,7 +4,7 @@ import type { v1 } from "../../src/wire/index.js";
 import { HeldCommands } from "./held-commands.js";
 import { guidOf, quiet, TestClient, type TestNode, World } from "./world.js";
 
-/** Who opens a file that somebody has just saved may cache it, unless a write did not know of the new lease. */
+/** Who opens a file that somebody has just saved may cache it. */
 describe("a lease that is granted after a write", () => {
   let world: World;
   let n1: TestNode;
@@ -15,7 +15,9 @@ describe("a lease that is granted after a write", () => {
   /** Set: the next write stays in the kernel until it is called. */
   let held: Promise<void> | null;
 
-  beforeEach(async () => {
+  beforeEach(() => start());
+
+  async function start(version?: number): Promise<void> {
     held = null;
     const faults: MemoryFaults = (operation, _path, phase) => {
       const wait = held;
@@ -24,13 +26,13 @@ describe("a lease that is granted after a write", () => {
       return wait;
     };
     world = new World();
-    world.init();
+    world.init(version);
     breaks = new HeldCommands(world.coordinator.client(), "breakLeases");
     n1 = await world.start("n1", { faults, coordinator: breaks.coordinator });
     n2 = await world.start("n2");
     alice = await TestClient.make(1).open(n1);
     open = await alice.openFile("f");
-  });
+  }
 
   const write = (text: string) =>
     alice.must({ write: { handle: open.handle ?? null, offset: 0, data: new TextEncoder().encode(text) } });
@@ -58,29 +60,31 @@ describe("a lease that is granted after a write", () => {
     assert.equal(told(bob), 1);
   });
 
-  it("at another node stays when the writer's node must have heard of it before", async () => {
+  it("at another node stays", async () => {
     await write("saved");
-    world.time.advance(1000);
     assert.equal(told(await lease(n2)), 0);
   });
 
-  it("at another node ends when the write may have come after it", async () => {
+  it("at another node ends in a cluster of version 11, which cannot tell what came first", async () => {
+    await start(11);
     await write("saved");
-    world.time.advance(999);
+    world.time.advance(60_000);
     assert.equal(told(await lease(n2)), 1);
   });
 
-  it("ends when the write is still under way", async () => {
-    await write("first");
-    let land = () => {};
-    held = new Promise((resolve) => (land = resolve));
-    const writing = write("second");
-    await quiet();
-    const bob = await lease(n1);
-    assert.equal(told(bob), 1);
-    land();
-    await writing;
-  });
+  for (const where of ["the same", "another"])
+    it(`at ${where} node is reported only once a write in flight has ended`, async () => {
+      await write("first");
+      let land = () => {};
+      held = new Promise((resolve) => (land = resolve));
+      const writing = write("second");
+      await quiet();
+      const leasing = lease(where === "another" ? n2 : n1);
+      assert.equal(await Promise.race([leasing, quiet().then(quiet).then(quiet)]), undefined);
+      land();
+      await writing;
+      assert.equal(told(await leasing), 0);
+    });
 
   it("ends when the write has asked for leases before, and has not begun", async () => {
     await lease(n1, "carol");

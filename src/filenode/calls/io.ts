@@ -123,11 +123,12 @@ export async function asWrite(
   // for writes in flight, and a lease holder may have to write there before it acknowledges a break. The two
   // would deadlock.
   for (let allowed = false; ; ) {
-    if (file.leasesPossible(handle.record)) {
+    if (file.barrier.against(end, allowed) !== null)
+      allowed = await queued(core, heldBytes, () => untilBarrierLifted(core, call, handle, end));
+    else if (file.leasesPossible(handle.record)) {
       await breakLeases(core, call, handle);
       allowed = false;
-    } else if (file.barrier.against(end, allowed) === null) break;
-    else allowed = await queued(core, heldBytes, () => untilBarrierLifted(core, call, handle, end));
+    } else break;
   }
   // Its client has moved on and replayed it: it would overwrite later writes.
   stillWanted(core, call, handle);
@@ -139,12 +140,8 @@ export async function asWrite(
     file.writers.add(handle);
     // The handle may become write-through after this write has passed its fsync.
     const { writeThrough } = handle;
-    try {
-      await queued(core, heldBytes, perform);
-      if (!writeThrough) handle.unsynced.add();
-    } finally {
-      handle.wroteMs = core.options.runtime.clock.monotonicMs();
-    }
+    await queued(core, heldBytes, perform);
+    if (!writeThrough) handle.unsynced.add();
   });
   await used;
 }
@@ -241,7 +238,7 @@ async function appendEffect(
   await blockAllWrites(file, hold);
   const { size } = await (await descriptor(core, handle)).stat();
   file.barrier.narrow(hold, size);
-  checkLocks(handle, size, data.length, true);
+  if (!core.has("locksOrderEffects")) checkLocks(handle, size, data.length, true);
   return {
     kind: v1.EffectKind.EFFECT_APPEND,
     seenRevision,

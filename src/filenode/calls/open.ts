@@ -1,6 +1,7 @@
 import { copyOf } from "../../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
+import { LeaseBit } from "../../wire/lease-state.js";
 import { limits } from "../../wire/limits.js";
 import { access } from "../../wire/access.js";
 import { asksWriteThrough, OpenMode } from "../../wire/open-mode.js";
@@ -165,6 +166,9 @@ async function complete(core: NodeCore, attempt: Attempt, result: v1.ICommandRes
     handle.commitState.opened(command, granted.effect);
     if (!open.replayed && hasLostStreams(core, record)) await removeStreams(file.vfs, record.path ?? "");
   }
+  // A write that began here before the grant breaks no lease. A lease with W has no other writer beside it.
+  if (open.lease?.state && !(open.lease.state & LeaseBit.write))
+    await core.files.find(file.share, record.fileId ?? "")?.presentWritesEnded();
   const seen = call.wasApart || record.createAction !== v1.CreateAction.OPENED ? null : file.stat;
   // Only a grant in the log shows that this node has heard of all that came before it. An older handle may have written.
   const isNewInLog = !!result.revision && !open.replayed && (record.openSequence ?? 0) <= 1;

@@ -1,13 +1,11 @@
 import { sleep } from "../../runtime/wait.js";
+import { barrierFrom } from "../../state/rules/write-barrier.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
 import { descriptor } from "./handles.js";
 import { leaseIdOf, type OpenFile } from "./open-file.js";
 import type { OpenHandle } from "../sessions/sessions.js";
-
-/** A file node learns of an event at another node within this time. */
-export const HEARD_WITHIN_MS = 1000;
 
 /** Delay before a failed stat is retried. */
 const SIZE_RETRY_MS = 200;
@@ -20,9 +18,9 @@ const CANNOT_OPEN: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.ACCESS_DENIED,
 ]);
 
-/** Only effects that raise a write barrier name a file; the others do not concern it. */
-export function effectFinished(core: NodeCore, { share, fileId }: v1.IEffectRecord): void {
-  if (fileId) core.files.find(share ?? "", fileId)?.barrier.ended();
+/** An effect without a write barrier, such as a change of attributes, may end while another call's is up. */
+export function effectFinished(core: NodeCore, effect: v1.IEffectRecord): void {
+  if (barrierFrom(effect) !== null) core.files.find(effect.share ?? "", effect.fileId ?? "")?.barrier.ended();
 }
 
 /**
@@ -86,36 +84,27 @@ async function sizeLeft(core: NodeCore, file: OpenFile<OpenHandle>, from: number
   }
 }
 
-/**
- * A client may cache the file from now on: the next write asks for its lease to be broken. A write that did not know of the
- * lease has that done now: one that is in flight, and where another node granted the lease also one that ended before this
- * node heard of it.
- */
+/** A client may cache the file from now on: the next write asks for its lease to be broken. */
 export function leaseGranted(core: NodeCore, { handle, sessionId }: v1.IEvent): void {
   if (!handle?.leaseKey?.length) return;
   const { files } = core;
   const file = files.find(handle.share ?? "", handle.fileId ?? "");
-  if (file !== undefined) grantedOn(core, file, handle, sessionId);
+  file?.leaseGranted(handle);
+  if (file && !core.has("leaseBarriers") && !core.sessions.has(sessionId ?? 0))
+    breakIfWritten(core, file, handle);
   if (!handle.directory) return;
-  for (const listed of files.unlisted) grantedOn(core, listed, handle, sessionId);
+  for (const listed of files.unlisted) listed.leaseGranted(handle);
   files.unlisted.clear();
 }
 
-function grantedOn(
-  core: NodeCore,
-  file: OpenFile<OpenHandle>,
-  record: v1.IHandleRecord,
-  sessionId: number | null | undefined,
-): void {
-  file.leaseGranted(record);
-  const nowMs = core.options.runtime.clock.monotonicMs();
-  const sinceMs = core.sessions.has(sessionId ?? 0) ? nowMs : nowMs - HEARD_WITHIN_MS;
-  for (const writer of file.writers) {
-    if (leaseIdOf(writer.record) === leaseIdOf(record)) continue;
-    if (!file.isWriting(writer) && writer.wroteMs <= sinceMs) continue;
-    const handleId = writer.record.id ?? null;
-    const breakLeases = { fence: writer.session.fence(), handleId, operation: "write" };
-    void core.options.coordinator.execute({ breakLeases });
-    return;
-  }
+/** A cluster of an older version grants a lease without asking this node, so any write here may have come after it. */
+function breakIfWritten(core: NodeCore, file: OpenFile<OpenHandle>, leased: v1.IHandleRecord): void {
+  const writer = [...file.writers].find(({ record }) => leaseIdOf(record) !== leaseIdOf(leased));
+  if (writer === undefined) return;
+  const breakLeases = {
+    fence: writer.session.fence(),
+    handleId: writer.record.id ?? null,
+    operation: "write",
+  };
+  void core.options.coordinator.execute({ breakLeases });
 }

@@ -67,12 +67,6 @@ export class OpenFile<Handle = unknown> {
     if (ownAlone) this.leasesBroken(handle);
   }
 
-  /** True while a write of this handle is in flight. */
-  isWriting({ key }: { readonly key: string }): boolean {
-    for (const io of this.running) if (io.write && io.handle === key) return true;
-    return false;
-  }
-
   begin(handle: string, offset: number, length: number, write: boolean): RunningIo {
     const io = { handle, offset, length, write };
     this.running.add(io);
@@ -92,6 +86,12 @@ export class OpenFile<Handle = unknown> {
   /** Resolves once no write is in flight that ends beyond this offset. */
   async writesEnded(from: number): Promise<void> {
     while (this.anyWriteBeyond(from)) await this.ended.next();
+  }
+
+  /** Resolves once the writes that are in flight now have ended. Later ones are not waited for. */
+  async presentWritesEnded(): Promise<void> {
+    const writes = [...this.running].filter(({ write }) => write);
+    while (writes.some((io) => this.running.has(io))) await this.ended.next();
   }
 
   private anyWriteBeyond(from: number): boolean {

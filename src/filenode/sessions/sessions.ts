@@ -78,8 +78,6 @@ export class OpenHandle {
   closing = 0;
   /** One of them is on behalf of an operator. */
   forced = false;
-  /** When its last write ended here, on the monotonic clock. */
-  wroteMs = Number.NEGATIVE_INFINITY;
   /** This node has served it since it was opened, and so knows whether anything was written through it. */
   sinceOpen = false;
   /** What its open has told the client, and when. Null: it may have changed more than the file's data and name since. */

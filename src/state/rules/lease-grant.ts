@@ -17,6 +17,8 @@ export interface GrantSituation {
   readonly otherLeases: readonly LeaseState[];
   /** Byte-range locks of opens outside this lease. */
   readonly otherLocks: boolean;
+  /** An append or a truncation has broken the leases of the file, and has no outcome yet. */
+  readonly changing?: boolean;
   readonly deleteMarked: boolean;
   /** An oplock is asked for. */
   readonly oplock: boolean;
@@ -72,7 +74,7 @@ function possible(state: LeaseState, situation: GrantSituation): boolean {
   if (state === 0) return true;
   if ((state & LeaseBit.write) !== 0 && situation.otherOpens) return false;
   if ((state & LeaseBit.handle) !== 0 && situation.deleteMarked) return false;
-  if (situation.otherLocks) return false;
+  if (situation.otherLocks || situation.changing) return false;
   // Oplocks know read caches of many, or all rights of one: handles are not kept open beside them.
   if (situation.oplock && situation.directory) return false;
   const beside = situation.oplock || situation.otherOplocks;

@@ -7,6 +7,7 @@ import type { Tx } from "../tx.js";
 import { closeHandle } from "./closing.js";
 import { notify, setState, startBreak, storeBreak } from "./lease-rows.js";
 import { byHandleId } from "./order.js";
+import { denyAwaitedLeases } from "./write-barriers.js";
 
 /** The acting client, whose own lease is never broken by what it does. */
 export interface Actor {
@@ -24,6 +25,7 @@ export function breakLeases(
   operation: BreakOperation,
   actor: Actor,
 ): LeaseRow[] {
+  if (operation === "write" || operation === "overwrite") denyAwaitedLeases(tx, share, fileId);
   const waiting: LeaseRow[] = [];
   const isAffected = ({ r }: LeaseTraits) => breakRule(operation, toLeaseState(r.state)) !== null;
   for (const lease of tx.store.leases.ofFile(share, fileId, isAffected)) {

@@ -22,6 +22,7 @@ import { recallBeforeEffect } from "./delegations.js";
 import { allowEarly } from "./early.js";
 import { effectBefore, effectText } from "./effect-conflicts.js";
 import { addEffect } from "./effect-rows.js";
+import { lockedRange } from "./exclusion.js";
 import { closeForgotten } from "./forgotten.js";
 import {
   absentHolders,
@@ -37,13 +38,12 @@ import { appendMark, changedSince, flushedSince, writeMark } from "./names.js";
 import { mayAddName, noNewEntries } from "./new-names.js";
 import { byHandleId } from "./order.js";
 import { park } from "./parking.js";
-import { followsDirectory, keepOpen, mayResize } from "./posix-names.js";
+import { followsDirectory, keepOpen, mayResizeByPath } from "./posix-names.js";
 import { mayPut } from "./putting.js";
 import { recallForEffect } from "./sole.js";
 import { earlierOffsets } from "./taken-back.js";
 import {
-  raiseBarrier,
-  nodesToClose,
+  drainWriters,
   liftBarrier,
   barrierBefore,
   barrierBeforeText,
@@ -95,7 +95,7 @@ export function attemptEffect(tx: Tx, attempt: EffectAttempt): v1.ICommandResult
   const closing =
     from === null ? null : barrierBefore(tx, effect.share ?? "", effect.fileId ?? "", attempt.parked);
   if (closing !== null) return parkEffect(tx, attempt, barrierBeforeText(closing));
-  const stale = observationProblem(tx, effect, handle);
+  const stale = observationProblem(tx, attempt);
   if (stale !== null) return stale;
   const step =
     variantsOfEffect(tx, attempt.command, effect) ??
@@ -110,11 +110,11 @@ export function attemptEffect(tx: Tx, attempt: EffectAttempt): v1.ICommandResult
     liftBarrier(tx, attempt.parked);
     return parkEffect(tx, attempt, step.waitFor);
   }
-  if (from !== null && !attempt.parked?.r.prepared) {
-    const nodes = nodesToClose(tx, effect.share ?? "", effect.fileId ?? "", effect.owner ?? "");
-    if (nodes.length > 0) return raiseBarrierFirst(tx, attempt, nodes, from);
+  if (from !== null) {
+    const call = { share: effect.share ?? "", fileId: effect.fileId ?? "", ownerNode: effect.owner ?? "" };
+    const interim = drainWriters(tx, call, attempt.parked, from, (text) => parkEffect(tx, attempt, text));
+    if (interim !== null) return interim;
   }
-  if (attempt.parked?.r.preparing.length) return parkedEffect(attempt.parked);
   const row = addEffect(tx, copyOf(effect, { earlierOffsets: earlierOffsets(tx, attempt.session, effect) }));
   if (attempt.command.early) allowEarly(tx, row);
   if (handle !== null) tx.touchHandle(handle);
@@ -127,23 +127,7 @@ function removalFirst(tx: Tx, effect: v1.IEffectRecord): Step {
   return removal === null ? null : { waitFor: effectText(removal) };
 }
 
-function raiseBarrierFirst(
-  tx: Tx,
-  attempt: EffectAttempt,
-  nodes: v1.INodeIncarnation[],
-  from: number,
-): v1.ICommandResult {
-  const interim = parkEffect(tx, attempt, "other nodes, which may write to the file");
-  const pending = attempt.parked ?? tx.store.pending.byId.get(interim.effect?.pendingId ?? 0);
-  if (pending !== undefined) raiseBarrier(tx, pending, nodes, from);
-  return interim;
-}
-
-function observationProblem(
-  tx: Tx,
-  effect: v1.IEffectRecord,
-  handle: HandleRow | null,
-): v1.ICommandResult | null {
+function observationProblem(tx: Tx, { effect, handle, parked }: EffectAttempt): v1.ICommandResult | null {
   const seen = effect.begunRevision ?? 0;
   if (seen === 0) return null;
   const share = effect.share ?? "";
@@ -153,7 +137,9 @@ function observationProblem(
   // What is undone after a rejection goes back to `sizeBefore`, so that has to include what a lease holder flushed.
   const flushed = barrierFrom(effect) !== null && flushedSince(tx, share, effect.fileId ?? "", seen);
   const changed = flushed || paths.some((path) => changedSince(tx, share, path, seen));
-  if (!changed && !(append && writerMovedSince(tx, share, effect.fileId ?? "", handle, seen))) return null;
+  // The session of a parked append may itself have moved, and written at another node.
+  const own = parked !== null && tx.has("parkedBarrierDrains") ? null : handle;
+  if (!changed && !(append && writerMovedSince(tx, share, effect.fileId ?? "", own, seen))) return null;
   return fail(ErrorCode.NOT_READY, `${share}:${effect.path} changed meanwhile`, {
     retryAfterMs: 1,
   });
@@ -407,7 +393,8 @@ function mayChangeData(tx: Tx, attempt: EffectAttempt): Step {
   const rights = Access.writeData | (append ? Access.appendData : 0);
   return (
     needs(attempt, rights, "write") ??
-    (resizes ? mayResize(tx, effect, handle, actorOf(attempt)) : null) ??
+    (handle === null ? mayResizeByPath(tx, effect, actorOf(attempt)) : null) ??
+    lockedRange(tx, effect, handle) ??
     breaks(tx, attempt, "write")
   );
 }

@@ -17,39 +17,29 @@ import type { PendingRow } from "../tables/records.js";
 import { byId } from "../tables/pending.js";
 import type { Tx } from "../tx.js";
 
-const isMandatoryFor = (other: HandleTraits, locker: HandleRow) =>
-  other.holds && !(other.isPosix && locker.isPosix);
-
-/** Other nodes that serve open handles for which a lock of this one is mandatory, each once, in the order of their names. */
-export function otherNodesOn(tx: Tx, handle: HandleRow): string[] {
-  const here = handle.ownerNode;
-  const handles = tx.store.handles.among(handle.share, handle.fileId);
-  const nodes: string[] = [];
-  for (;;) {
-    const other = handles.find(
-      (each) => isMandatoryFor(each, handle) && each.ownerNode !== here && !nodes.includes(each.ownerNode),
-    );
-    if (other === undefined) return nodes.sort();
-    nodes.push(other.ownerNode);
-  }
+export function isMandatoryFor(other: HandleTraits, locker: HandleRow): boolean {
+  return other !== locker && other.holds && !(other.isPosix && locker.isPosix);
 }
 
-/**
- * The nodes that have to enforce a lock before it is granted: byte-range locks are mandatory, and a node that does not
- * know of one would let I/O through. A node that is down runs nothing.
- *
- * The handle's own node drains its I/O before it responds, which is enough for a lock that is granted at once. The session of
- * a parked lock may move, and its client may then hear of the grant from another node.
- */
-export function nodesToPrepare(tx: Tx, handle: HandleRow, isParked: boolean): v1.INodeIncarnation[] {
-  const { share, fileId, ownerNode } = handle;
-  const needsOwnNode =
-    isParked &&
-    tx.has("parkedLockDrains") &&
-    tx.store.handles
-      .among(share, fileId)
-      .some((each) => each !== handle && each.ownerNode === ownerNode && isMandatoryFor(each, handle));
-  return upNodes(tx, [...otherNodesOn(tx, handle), ...(needsOwnNode ? [ownerNode] : [])]);
+/** Other nodes that serve open handles for which a lock of this one is mandatory. */
+export function otherNodesOn(tx: Tx, handle: HandleRow): string[] {
+  const nodes = nodesServing(tx, handle, (other) => isMandatoryFor(other, handle));
+  return nodes.filter((node) => node !== handle.ownerNode);
+}
+
+/** The nodes that serve such handles of a file, each once, in the order of their names. */
+export function nodesServing(
+  tx: Tx,
+  file: Pick<HandleRow, "share" | "fileId">,
+  test: (handle: HandleTraits) => boolean,
+): string[] {
+  const handles = tx.store.handles.among(file.share, file.fileId);
+  const nodes: string[] = [];
+  for (;;) {
+    const next = handles.find((each) => test(each) && !nodes.includes(each.ownerNode));
+    if (next === undefined) return nodes.sort();
+    nodes.push(next.ownerNode);
+  }
 }
 
 /** Those of the nodes that are up, as they are now: one that is down runs nothing and is not asked. */

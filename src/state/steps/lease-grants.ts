@@ -11,6 +11,7 @@ import { LeaseRow } from "../tables/leases.js";
 import type { SessionRow } from "../tables/sessions.js";
 import { fail, type Tx } from "../tx.js";
 import { comingState, setState } from "./lease-rows.js";
+import { isChanging } from "./write-barriers.js";
 
 const LEASE_STATES = [0, 1, 3, 5, 7] as const;
 const ALL_RIGHTS = 7;
@@ -76,6 +77,14 @@ export function grantTo(
   return known;
 }
 
+/** True if `grantTo` would let the session cache a file that it does not cache under this key yet. */
+export function startsCaching(tx: Tx, handle: HandleRow, request: v1.ILeaseRequest): boolean {
+  const known = tx.store.leases.get(handle.client, idOf(request.key));
+  const caches = known?.r.state && known.reachable()?.session === handle.session;
+  if (!request.key?.length || caches) return false;
+  return grantLease(situation(tx, handle, request, known, isOplock(tx, request))) !== 0;
+}
+
 /** The lease that a handle gets under a key that is not in use. It is in no table yet. */
 export function firstLease(tx: Tx, handle: HandleRow, request: v1.ILeaseRequest, promised = false): LeaseRow {
   const oplock = isOplock(tx, request);
@@ -133,6 +142,7 @@ function situation(
       leases.some((lease) => lease !== known && comingState(lease) === state),
     ),
     otherLocks: handles.some((other) => isOther(other) && other.hasLocks),
+    changing: tx.has("leaseBarriers") && isChanging(tx, handle),
     deleteMarked: handles.some((other) => other.deleteSet),
     oplock,
     wholeUpgrades: tx.has("exactLeaseGrants"),

@@ -13,7 +13,9 @@ import type { SessionRow } from "../tables/sessions.js";
 import { fail, type Tx } from "../tx.js";
 import { breakLeases } from "./breaks.js";
 import { announceLocks } from "../legacy/lock-lists.js";
-import { announcedLocks, nodesToPrepare, rangesOf } from "./file-locks.js";
+import { effectText } from "./effect-conflicts.js";
+import { changeInFlight, nodesToDrain } from "./exclusion.js";
+import { announcedLocks, isMandatoryFor, rangesOf } from "./file-locks.js";
 import { waitingText } from "./holders.js";
 import { addLocks, removeLock } from "./lock-rows.js";
 import { finishPending, park } from "./parking.js";
@@ -135,6 +137,8 @@ export function attemptLock(tx: Tx, attempt: LockAttempt): v1.ICommandResult {
     }
     taken.push(lock);
   }
+  const change = changeInFlight(tx, handle, taken);
+  if (change !== undefined) return queueLock(tx, attempt, effectText(change));
   if (handle.isPosix)
     return changePosix(tx, handle, command, () => (isPrepared(tx, attempt) ? null : prepare(tx, attempt)));
   const tooMany = limitProblem(tx, handle, taken.length);
@@ -207,6 +211,11 @@ function isBehind(tx: Tx, attempt: LockAttempt, wanted: HeldLock): boolean {
       return !waitsForUs && keepsOut(range, false, wanted);
     });
   });
+}
+
+function nodesToPrepare(tx: Tx, handle: HandleRow, isParked: boolean): v1.INodeIncarnation[] {
+  const asksOwnNode = isParked && tx.has("parkedLockDrains");
+  return nodesToDrain(tx, handle, asksOwnNode, (other) => isMandatoryFor(other, handle));
 }
 
 function isPrepared(tx: Tx, attempt: LockAttempt): boolean {

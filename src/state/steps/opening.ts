@@ -8,18 +8,13 @@ import type { Tx } from "../tx.js";
 import { awaitEnd } from "./app-instance.js";
 import { allowEarly } from "./early.js";
 import { addEffect } from "./effect-rows.js";
-import { completeOpen, newHandle, promiseOpen } from "./new-handle.js";
+import { startsCaching } from "./lease-grants.js";
+import { completeOpen, draftHandle, newHandle, promiseOpen } from "./new-handle.js";
 import { mayOpen, type OpenAttempt, outcomeOf } from "./open-rules.js";
 import { park } from "./parking.js";
 import { changeMode, handleOfOwner, unitedMode } from "./posix-opens.js";
 import { mayBeSole } from "./sole.js";
-import {
-  raiseBarrier,
-  nodesToClose,
-  liftBarrier,
-  barrierBefore,
-  barrierBeforeText,
-} from "./write-barriers.js";
+import { drainWriters, liftBarrier, barrierBefore, barrierBeforeText } from "./write-barriers.js";
 
 /**
  * Executes a create: rejects it, parks it until a lease break or an effect is over, opens at once where nothing outside
@@ -69,26 +64,30 @@ function untilEnded(tx: Tx, attempt: OpenAttempt, reserved: HandleRow | null): v
   return interim;
 }
 
-/** A file that is about to be cut is closed to the writers of other nodes first; null when it is, or none writes. */
+/** Writers are drained before a file is overwritten, and before a client begins to cache it. Null: the open may go on. */
 function raiseBarrierFirst(
   tx: Tx,
   attempt: OpenAttempt,
   reserved: HandleRow | null,
   outcome: DispositionOutcome,
 ): v1.ICommandResult | null {
-  if (outcome.kind !== "effect" || outcome.effect !== v1.EffectKind.EFFECT_OVERWRITE) return null;
   const { command, parked, session } = attempt;
-  const share = command.share;
-  const fileId = command.observed?.fileId ?? "";
-  const before = barrierBefore(tx, share, fileId, parked);
-  if (before !== null) return parkOpen(tx, attempt, reserved, barrierBeforeText(before));
-  if (parked?.r.prepared) return parked.r.preparing.length > 0 ? parkedResult(parked, reserved) : null;
-  const nodes = nodesToClose(tx, share, fileId, session.r.owner);
-  if (nodes.length === 0) return null;
-  const interim = parkOpen(tx, attempt, reserved, "other nodes, which may write to the file");
-  const pending = parked ?? tx.store.pending.byId.get(interim.open?.pendingId ?? 0);
-  if (pending !== undefined) raiseBarrier(tx, pending, nodes, 0);
-  return interim;
+  const call = { share: command.share, fileId: command.observed?.fileId ?? "", ownerNode: session.r.owner };
+  const wait = (text: string) => parkOpen(tx, attempt, reserved, text);
+  if (outcome.kind !== "effect")
+    return needsLeaseBarrier(tx, attempt) ? drainWriters(tx, call, parked, 0, wait) : null;
+  if (outcome.effect !== v1.EffectKind.EFFECT_OVERWRITE) return null;
+  const before = barrierBefore(tx, call.share, call.fileId, parked);
+  return before === null ? drainWriters(tx, call, parked, 0, wait) : wait(barrierBeforeText(before));
+}
+
+function needsLeaseBarrier(tx: Tx, { command, session }: OpenAttempt): boolean {
+  const { share, lease, observed } = command;
+  if (!tx.has("leaseBarriers") || !lease?.state || !observed || observed.directory) return false;
+  if (tx.store.handles.ofFile(share, observed.fileId).length === 0) return false;
+  const handle = draftHandle(tx, session, command);
+  handle.fileId = observed.fileId;
+  return startsCaching(tx, handle, lease);
 }
 
 function parkOpen(

@@ -1,12 +1,11 @@
 // Where the effects of a POSIX session differ from those of Windows (semantics.md P6, P7). Any handle of another kind of session
 // gets the rules of Windows back.
 
-import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { isRemoved } from "../../wire/paths.js";
 import { Access } from "../rules/access.js";
 import type { HandleRow } from "../tables/handle-row.js";
-import { fail, type Tx } from "../tx.js";
+import type { Tx } from "../tx.js";
 import type { Actor } from "./breaks.js";
 import { absentHolders, holdersOf, shareModes, type Step } from "./holders.js";
 
@@ -30,20 +29,9 @@ export function keepOpen(effect: v1.IEffectRecord, open: readonly HandleRow[]): 
   return effect.keepsOpen;
 }
 
-/** By path it stands for an open that writes and shares everything. The locks of POSIX handles are advisory. */
-export function mayResize(tx: Tx, effect: v1.IEffectRecord, handle: HandleRow | null, actor: Actor): Step {
-  const holders = holdersOf(tx, effect.share ?? "", effect.path ?? "", effect.fileId ?? "", handle);
-  if (handle === null) {
-    const aspirant = { ...actor, access: Access.writeData, share: 7, overwrites: true };
-    const conflict = absentHolders(tx, holders, aspirant) ?? shareModes(tx, holders, aspirant);
-    if (conflict !== null) return conflict;
-  }
-  const [before, after] = [effect.sizeBefore ?? 0, effect.length ?? 0];
-  const changed = { offset: Math.min(before, after), length: Math.abs(after - before), exclusive: true };
-  const isLocked = (holder: HandleRow) =>
-    !holder.isPosix && holder.locks.against(changed, () => true) !== undefined;
-  if (changed.length === 0 || !holders.some(isLocked)) return null;
-  return {
-    refuse: fail(ErrorCode.FILE_LOCK_CONFLICT, `${effect.share}:${effect.path}: a part of it is locked`),
-  };
+/** A change of size by path stands for an open that writes and shares everything. */
+export function mayResizeByPath(tx: Tx, effect: v1.IEffectRecord, actor: Actor): Step {
+  const holders = holdersOf(tx, effect.share ?? "", effect.path ?? "", effect.fileId ?? "", null);
+  const aspirant = { ...actor, access: Access.writeData, share: 7, overwrites: true };
+  return absentHolders(tx, holders, aspirant) ?? shareModes(tx, holders, aspirant);
 }

@@ -5,6 +5,7 @@ import type { HandleRow } from "../tables/handle-row.js";
 import type { SessionRow } from "../tables/sessions.js";
 import { fail, type Tx } from "../tx.js";
 import { breakLeases } from "./breaks.js";
+import { lockedRange } from "./exclusion.js";
 import { absentHolders, holdersOf, shareModes, type Step, waitingText } from "./holders.js";
 
 /**
@@ -36,13 +37,8 @@ export function mayPut(
   const aspirant = { ...actor, access: Access.writeData, share: 7, overwrites: true };
   const conflict = absentHolders(tx, holders, aspirant) ?? shareModes(tx, holders, aspirant);
   if (conflict !== null) return conflict;
-  const written = {
-    offset: 0,
-    length: Math.max(effect.length ?? 0, effect.sizeBefore ?? 0),
-    exclusive: true,
-  };
-  if (holders.some((holder) => holder.locks.against(written, () => true) !== undefined))
-    return { refuse: fail(ErrorCode.FILE_LOCK_CONFLICT, `${where}: a part of it is locked`) };
+  const locked = lockedRange(tx, effect, handle);
+  if (locked !== null) return locked;
   const waiting = breakLeases(tx, share, effect.fileId ?? "", "overwrite", actor);
   if (waiting.length > 0) return { waitFor: waitingText(waiting) };
   // A handle that is for whole content alone goes on with the new file.

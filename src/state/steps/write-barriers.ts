@@ -5,10 +5,11 @@ import { Access } from "../rules/access.js";
 import { overwrites } from "../rules/disposition.js";
 import { barrierFrom } from "../rules/write-barrier.js";
 import type { HandleRow } from "../tables/handle-row.js";
+import type { HandleTraits } from "../tables/handles.js";
 import type { EffectRow, PendingRow } from "../tables/records.js";
 import type { Tx } from "../tx.js";
 import { effectText } from "./effect-conflicts.js";
-import { upNodes } from "./file-locks.js";
+import { type FileCall, nodesToDrain } from "./exclusion.js";
 import { noteNameChange, writeMark } from "./names.js";
 
 /** Why a file has a write barrier, and from where on. */
@@ -20,7 +21,8 @@ export interface WriteBarrier {
 
 /**
  * The part of a file that is closed to plain writes: an append, a cut or an overwrite of it has no outcome yet, or is about
- * to be announced. The node that resolves that effect may cut the file there (semantics.md C4).
+ * to be announced. The node that resolves that effect may cut the file there (semantics.md C4). The whole file is
+ * closed while a lease is about to be granted.
  */
 export function barrierOf(tx: Tx, share: string, fileId: string): WriteBarrier | null {
   const { effects, pending } = tx.store;
@@ -31,7 +33,10 @@ export function barrierOf(tx: Tx, share: string, fileId: string): WriteBarrier |
       found = lower(found, barrierFrom(effect.r), () => effectText(effect));
   if (pending.byId.size > 0)
     for (const waiting of [...pending.ofFile(share, fileId)].sort(byId))
-      if (waiting.r.prepared) found = lower(found, preparedBarrier(waiting), () => preparingText(waiting));
+      if (waiting.r.prepared)
+        found = lower(found, awaitsLease(waiting) ? 0 : preparedBarrier(waiting), () =>
+          preparingText(waiting),
+        );
   return found;
 }
 
@@ -45,12 +50,42 @@ function byId(a: EffectRow | PendingRow, b: EffectRow | PendingRow): number {
   return a.r.id - b.r.id;
 }
 
-/** Where a parked call closes its file that other nodes were told of already; null: it is a lock, or closes nothing. */
+/** Where a parked call closes its file that other nodes were told of already; null: it changes no data. */
 function preparedBarrier(waiting: PendingRow): number | null {
   const command = decodeCommand(waiting.r.command);
   if (command.beginEffect) return barrierFrom(orEmpty(command.beginEffect.effect, v1.EffectRecord));
   if (command.openHandle && overwrites(command.openHandle.disposition)) return 0;
   return null;
+}
+
+/** True for an open that has raised a write barrier only to be granted a lease. */
+function awaitsLease(waiting: PendingRow): boolean {
+  const open = waiting.r.prepared ? decodeCommand(waiting.r.command).openHandle : null;
+  return !!open && !overwrites(open.disposition);
+}
+
+/** True while an effect that changes the file's data is in flight, or raises its write barrier. */
+export function isChanging(tx: Tx, { share, fileId }: FileCall): boolean {
+  return (
+    tx.store.effects.ofFile(share, fileId).some(({ r }) => barrierFrom(r) !== null) ||
+    barrierBefore(tx, share, fileId, null) !== null
+  );
+}
+
+/**
+ * The file is about to change, so the opens that wait for a lease go on without one: it would be broken at once. Thus no
+ * series of opens can starve a writer.
+ */
+export function denyAwaitedLeases(tx: Tx, share: string, fileId: string): void {
+  if (tx.store.pending.byId.size === 0) return;
+  for (const waiting of tx.store.pending.ofFile(share, fileId).filter(awaitsLease)) {
+    const command = decodeCommand(waiting.r.command);
+    if (command.openHandle?.lease) command.openHandle.lease.state = 0;
+    waiting.r.command = v1.Command.encode(command).finish();
+    waiting.r.prepared = false;
+    tx.store.touch(waiting);
+    tx.woken.add(waiting);
+  }
 }
 
 function preparingText(waiting: PendingRow): string {
@@ -76,24 +111,36 @@ export function barrierBeforeText(before: PendingRow): string {
 }
 
 /**
- * Nodes that have to raise the write barrier before the effect may be announced: all that might write to the file for a handle, but
- * not the effect's own, which has closed it before it asked. For a handle whose client is away nothing runs, and it learns
- * of the barrier when it is resumed; a node that is down writes nothing.
+ * Raises a call's write barrier, and keeps the call parked until the nodes with writers have drained. Returns the interim
+ * result of `park`, or null once the call may go on.
  */
-export function nodesToClose(tx: Tx, share: string, fileId: string, here: string): v1.INodeIncarnation[] {
-  const names = new Set<string>();
-  for (const other of tx.store.handles.ofFile(share, fileId))
-    if (other.holds && other.isConnected && isWriter(tx, other) && other.ownerNode !== here)
-      names.add(other.ownerNode);
-  return upNodes(tx, [...names].sort());
+export function drainWriters(
+  tx: Tx,
+  call: FileCall,
+  parked: PendingRow | null,
+  from: number,
+  park: (waitsFor: string) => v1.ICommandResult,
+): v1.ICommandResult | null {
+  if (parked?.r.preparing.length) return park(parked.r.waitsFor);
+  if (parked?.r.prepared || nodesToClose(tx, call, parked !== null).length === 0) return null;
+  const interim = park("other nodes, which may write to the file");
+  const pending = parked ?? tx.store.pending.byId.get((interim.open ?? interim.effect)?.pendingId ?? 0);
+  if (pending !== undefined) raiseBarrier(tx, pending, nodesToClose(tx, call, true), from);
+  return interim;
 }
 
-function isWriter(tx: Tx, handle: HandleRow): boolean {
+/** Nothing runs for a handle whose client is away, and it learns of the barrier when it is resumed. */
+function nodesToClose(tx: Tx, call: FileCall, isParked: boolean): v1.INodeIncarnation[] {
+  const asksOwnNode = isParked && tx.has("parkedBarrierDrains");
+  return nodesToDrain(tx, call, asksOwnNode, (each) => each.holds && each.isConnected && isWriter(tx, each));
+}
+
+function isWriter(tx: Tx, handle: HandleTraits): boolean {
   return tx.has("appendWriters") ? mayAppend(handle) : (handle.grantedAccess & Access.writeData) !== 0;
 }
 
 /** Tells those nodes; the parked call is tried again when all have answered. */
-export function raiseBarrier(tx: Tx, waiting: PendingRow, nodes: v1.INodeIncarnation[], from: number): void {
+function raiseBarrier(tx: Tx, waiting: PendingRow, nodes: v1.INodeIncarnation[], from: number): void {
   const r = waiting.r;
   r.prepared = true;
   r.preparing = nodes;
@@ -112,7 +159,8 @@ export function raiseBarrier(tx: Tx, waiting: PendingRow, nodes: v1.INodeIncarna
 export function liftBarrier(tx: Tx, waiting: PendingRow | null): void {
   if (!waiting?.r.prepared) return;
   waiting.r.prepared = false;
-  waiting.r.preparing = [];
+  // Responses that are still due must not count for the next barrier, so that one waits for them first.
+  if (!tx.has("parkedBarrierDrains")) waiting.r.preparing = [];
   tx.store.touch(waiting);
   tx.wake(waiting.r.share, waiting.r.path, waiting.r.fileId);
   tx.woken.delete(waiting);
@@ -154,14 +202,19 @@ export function writerMovedSince(
   return false;
 }
 
-/** A writer leaves its node while another node serves the file too: an appender there has to look at the end again. */
+/**
+ * A writer leaves its node, which can then no longer tell how far it wrote. An append has to look at the end again if it
+ * comes from another node, or is parked and may have moved here.
+ */
 export function noteWriterGone(tx: Tx, handle: HandleRow): void {
   if (!handle.isOpen || handle.directory || handle.fileId === "" || !isWriter(tx, handle)) return;
   const here = handle.ownerNode;
   const appender = tx.store.handles
     .among(handle.share, handle.fileId)
     .some((other) => other.holds && other.ownerNode !== here && mayAppend(other));
-  if (appender) noteEndMoved(tx, handle);
+  const isAwaited =
+    tx.has("parkedBarrierDrains") && tx.store.pending.ofFile(handle.share, handle.fileId).length > 0;
+  if (appender || isAwaited) noteEndMoved(tx, handle);
 }
 
 /** True for a handle that may move the end of the file, by a write or by an append. */

@@ -51,12 +51,13 @@ export class ClusterChecks {
     startUs: number,
     request: v1.IFileRequest,
     response: v1.IFileResponse,
+    wasParked: boolean,
   ): void {
     this.onFullDisk(request, response);
     if (session === null || response.error || request.ping || request.cancel) return;
     const owner = `${node}/${session.ownerIncarnation}`;
     // The log grants a lock. A parked one does not hold up its session's move, so a node that lags may report the grant late.
-    const endUs = request.lock || request.posixLock ? startUs : this.world.sim.nowUs;
+    const endUs = wasParked && (request.lock || request.posixLock) ? startUs : this.world.sim.nowUs;
     this.ownership.served(String(session.id), session.epoch ?? 0, owner, startUs, endUs);
   }
 

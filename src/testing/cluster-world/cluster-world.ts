@@ -100,8 +100,7 @@ export class ClusterWorld implements ClusterParts {
     this.streams.delayMeanUs = settings.networkDelayMeanUs;
     this.streams.refuseRate = settings.refuseRate;
     this.streams.observer = {
-      answered: (node, session, startUs, request, response) =>
-        this.guard(() => this.checks.answered(node, session, startUs, request, response)),
+      answered: (...call) => this.guard(() => this.checks.answered(...call)),
       noticed: (node, registered, request, notice) =>
         this.guard(() => this.checks.noticed(node, registered, request, notice)),
     };

@@ -31,6 +31,7 @@ export interface StreamObserver {
     startUs: number,
     request: v1.IFileRequest,
     response: v1.IFileResponse,
+    wasParked: boolean,
   ): void;
   /** A witness lets a notice go; `registered` stays the same object as long as the registration. */
   noticed(node: string, registered: Registered, request: v1.IWitnessRequest, notice: v1.IWitnessNotice): void;
@@ -283,8 +284,10 @@ export class SimStreams {
   ): Promise<v1.IFileResponse> {
     const startUs = this.sim.nowUs;
     const session = channel.session === null ? null : { ...channel.session };
-    const response = await channel.call(request);
-    if (listener.process.alive) this.observer?.answered(listener.node, session, startUs, request, response);
+    let wasParked = false;
+    const response = await channel.call(request, { address: "client", onWait: () => (wasParked = true) });
+    if (listener.process.alive)
+      this.observer?.answered(listener.node, session, startUs, request, response, wasParked);
     return response;
   }
 

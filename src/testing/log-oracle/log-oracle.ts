@@ -2,6 +2,7 @@ import type { Applied, ApplyContext, StateMachine } from "../../state/api.js";
 import { type Command } from "../../wire/decoded.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
+import { AppendRule } from "./append-rule.js";
 import { CreateRule } from "./create-rule.js";
 import { DelegationRule } from "./delegation-rule.js";
 import { DirectoryRule } from "./directory-rule.js";
@@ -115,6 +116,7 @@ export function allRules(): Rule[] {
     new ReplyRule(),
     new CreateRule(),
     new LockRule(),
+    new AppendRule(),
     new OpenRule(),
     new PosixSessionRule(),
     new PosixOpenRule(),

@@ -52,7 +52,7 @@ export const REGRESSION_BUGS = {
   parkedLockUndrained: {
     rule: "F2",
     breaks: "a session's new node confirms a lock while a write to its range is in flight at the old node",
-    patches: [["state/steps/file-locks.js", 'tx.has("parkedLockDrains")', "false"]],
+    patches: [["state/steps/locking.js", 'tx.has("parkedLockDrains")', "false"]],
   },
   revokersOfAnySet: {
     rule: "node leases",

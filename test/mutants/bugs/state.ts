@@ -119,7 +119,13 @@ export const STATE_BUGS = {
   lockWithoutPrepare: {
     rule: "F2",
     breaks: "a lock is granted before other nodes that have the file open enforce it",
-    patches: [["state/steps/file-locks.js", "...otherNodesOn(tx, handle),", ""]],
+    patches: [
+      [
+        "state/steps/locking.js",
+        "(other) => isMandatoryFor(other, handle)",
+        "(other) => isMandatoryFor(other, handle) && other.ownerNode === handle.ownerNode",
+      ],
+    ],
   },
   shareCheckOneWay: {
     rule: "F1",
@@ -277,8 +283,8 @@ export const STATE_BUGS = {
       ["state/steps/write-barriers.js", 'if (fileId === "")', "if (true)"],
       [
         "state/steps/write-barriers.js",
-        "function nodesToClose(tx, share, fileId, here) {",
-        "function nodesToClose(tx, share, fileId, here) { return [];",
+        "function nodesToClose(tx, call, isParked) {",
+        "function nodesToClose(tx, call, isParked) { return [];",
       ],
     ],
   },

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { HEARD_WITHIN_MS } from "../../../src/filenode/files/file-events.js";
 import {
   FSCTL_QUERY_ALLOCATED_RANGES,
   FSCTL_SET_SPARSE,
@@ -76,8 +75,6 @@ describe("SMB: sparse files", () => {
 
   it("zeroing breaks a read lease at another node", async () => {
     const { world, anna, file, ben } = await image();
-    // A lease that is granted right after a write is broken because of that write.
-    world.time.advance(HEARD_WITHIN_MS);
     const contexts = context.list(["RqLs", leaseOf(Buffer.alloc(16, 7), 1)]);
     const cached = await world.until(ben.create("image", { oplock: 0xff, contexts }));
     assert.equal(context.read(cached.body.subarray(88)).get("RqLs")?.readUInt32LE(16), 1);

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { HEARD_WITHIN_MS } from "../../../src/filenode/files/file-events.js";
 import { v1 } from "../../../src/client/index.js";
 import { guid, type Held, R, READ, RH, type TortureClient } from "../client.js";
 import type { Case } from "../run-cases.js";
@@ -109,8 +108,6 @@ export const directoryLeaseCases: readonly Case[] = [
       await b.must({ makeDirectory: { share: "ca", path } });
       const held = await a.hold(`${path}/old`);
       await a.must(a.writeRequest(held, "more"));
-      // Sooner, the writer's node could not tell which came first, and would break the lease at once.
-      await world.pass(HEARD_WITHIN_MS);
       const spec = { disposition: D.OPEN, wantDirectory: true, desiredAccess: READ };
       await b.hold(path, { ...spec, ...lease(path, RH) });
       await lose();
