@@ -150,6 +150,11 @@ export const channelCases: readonly Case[] = [
         }
         const last = channels[3] as TortureClient;
         await a.must({ ackLease: { key: guid(path), state: RH } });
+        if (variant === "2l")
+          await world.until(
+            "the holder's node has drained its writes",
+            () => ![...world.state.pending()].some((pending) => pending.path === path),
+          );
         const reply = (await last.must({ open }, { replay: true })).open;
         assert.equal(reply?.replayed, true);
         if (variant === "2l") assert.equal(reply?.lease?.state, RH);

@@ -168,6 +168,11 @@ const PENDING: readonly Case[] = (["1n", "1l"] as const).map(
       await b.back();
       await b.refused(ErrorCode.FILE_NOT_AVAILABLE, { open }, { replay: true });
       await a.must({ ackLease: { key: guid(path), state: RH } });
+      if (variant === "1l")
+        await world.until(
+          "the holder's node has drained its writes",
+          () => ![...world.state.pending()].some((pending) => pending.path === path),
+        );
       const reply = (await b.must({ open }, { replay: true })).open;
       assert.equal(reply?.replayed, true);
       if (variant === "1l") assert.equal(reply?.lease?.state, RH);
