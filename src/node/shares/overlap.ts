@@ -40,12 +40,7 @@ export function overlapOf(
     if (pattern === null) return false;
     const subject = subjectOf(pattern);
     if (contains(path, pattern.directory) || (subject !== null && meets(subject, path))) return true;
-    return spellings(pattern.directory).some((directory) =>
-      spellings(path).some(
-        (each) =>
-          isWithin(directory, each) && matchesName(pattern, relative(directory, each).split("/")[0] ?? ""),
-      ),
-    );
+    return isInSnapshotOf(owner, spellings(path), aliases);
   };
   /** Whether both would show the same directory as a previous version. */
   const haveSameSnapshots = (a: SnapshotPattern | null, b: SnapshotPattern | null): boolean =>
@@ -64,6 +59,18 @@ export function overlapOf(
     if (haveSameSnapshots(patternOf(share), patternOf(other))) return `has the same snapshots as ${that}`;
   }
   return null;
+}
+
+/** Whether a directory, by one of its spellings, is a snapshot of the share or lies in one. */
+export function isInSnapshotOf(share: Placed, spellings: readonly string[], aliases?: Aliases): boolean {
+  const pattern = patternOf(share);
+  if (pattern === null) return false;
+  return [pattern.directory, ...(aliases?.get(pattern.directory) ?? [])].some((directory) =>
+    spellings.some(
+      (each) =>
+        isWithin(directory, each) && matchesName(pattern, relative(directory, each).split("/")[0] ?? ""),
+    ),
+  );
 }
 
 /** A share that is not served because of an overlap. */

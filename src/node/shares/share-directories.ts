@@ -9,7 +9,7 @@ import { shareMode } from "../../vfs/shares/open-root.js";
 import { errnoOf } from "../../wire/errno.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
-import { type Aliases, aliasesOf, overlapOf, type Placed } from "./overlap.js";
+import { type Aliases, aliasesOf, isInSnapshotOf, overlapOf, type Placed } from "./overlap.js";
 import { addAdvice } from "./serve-advice.js";
 import type { SharesAdminParts } from "./shares-admin.js";
 
@@ -141,10 +141,13 @@ class ShareDirectories {
 /** Hidden names are the storage's or Holdfast's: on CephFS a directory in `.snap` is a new snapshot. */
 const isPlain = (name: string): boolean => !/^\.|\p{Cc}/u.test(name);
 
-/** The name of the share that is or contains a directory; empty if none does. */
+/** The name of the share that is or contains a directory, now or in a snapshot; empty if none does. */
 function shareAround(spellings: readonly string[], shares: readonly Placed[], aliases?: Aliases): string {
   const contains = (outer: string) => spellings.some((inner) => isWithin(outer, inner));
-  return shares.find(({ path }) => [path, ...(aliases?.get(path) ?? [])].some(contains))?.name ?? "";
+  const around =
+    shares.find(({ path }) => [path, ...(aliases?.get(path) ?? [])].some(contains)) ??
+    shares.find((share) => isInSnapshotOf(share, spellings, aliases));
+  return around?.name ?? "";
 }
 
 /** With those above it, and durably. One that exists keeps its mode. */

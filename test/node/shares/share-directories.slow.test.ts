@@ -27,7 +27,10 @@ describe("the directories below shareRoots", function () {
     symlinkSync(join(outside, "absent"), join(root, "dangling"));
     symlinkSync("plans", join(root, "alias"));
     symlinkSync("teams/.snap", join(root, "snap"));
-    const share = { name: "plans", path: join(root, "plans"), acceptOverlap: true };
+    node.mkdir("teams/sales/plans-2026-01-31-2300/secret");
+    symlinkSync("teams/sales/plans-2026-01-31-2300", join(root, "old"));
+    const snapshots = join(root, "teams/sales/plans-*");
+    const share = { name: "plans", path: join(root, "plans"), snapshots, acceptOverlap: true };
     await node.start([share], { shareRoots: [root, unmounted], audit: { file: "audit" } });
   });
   after(() => node.stop());
@@ -76,6 +79,8 @@ describe("the directories below shareRoots", function () {
       ["plans", /is in share plans/],
       ["plans/secret", /is in share plans/],
       ["alias", /is in share plans/],
+      ["teams/sales/plans-2026-01-31-2300", /is in share plans/],
+      ["old/secret", /is in share plans/],
       ["teams/.snap", /begins with a dot/],
       ["snap", /begins with a dot/],
       ["a\0b", /control character/],
