@@ -17,8 +17,9 @@ export interface Entry {
 
 const DIRECTORY = `${EFFECTS_DIRECTORY}/names`;
 export const SEGMENT_BYTES = 1024 * 1024;
-/** Of one node: some 200,000 names, or those of as many starts. */
-export const KEPT_BYTES = 8 * SEGMENT_BYTES;
+/** Of one node: at least 200,000 names of 20 bytes, with the longest file ids. */
+export const KEPT_BYTES = 18 * SEGMENT_BYTES;
+/** Each start of the node begins one. */
 export const KEPT_SEGMENTS = 32;
 /** Of one file, in one search. A client adds one with each rename. */
 export const RECORDS_SEARCHED_MAX = 256;

@@ -52,6 +52,15 @@ describe("the log of names", () => {
     assert.deepEqual([(await segments()).length, await namesOf(log, "kept")], [KEPT_SEGMENTS + 1, ["f"]]);
   });
 
+  it("keeps 200,000 names of 20 bytes, with the longest file ids", async () => {
+    const log = logAt("n1");
+    const idOf = (i: number) => `${i}`.padStart(26, "0");
+    const entry = { directoryId: idOf(0), name: "n".repeat(20) };
+    for (let from = 0; from < 200_000; from += 1000)
+      await Promise.all(Array.from({ length: 1000 }, (_, i) => log.append(idOf(from + i), entry)));
+    assert.deepEqual(await namesOf(log, idOf(0)), [entry.name]);
+  });
+
   it("fails nothing on a full share, and goes on afterwards", async () => {
     let isFull = true;
     const log = logAt("n1", () => {
