@@ -117,7 +117,9 @@ async function listDirectory(
   const limit = Math.min(request.limit || limitMax, limitMax);
   // A client that does not use cached listings continues after its last entry: it needs one on each page but
   // the last.
-  const kept = request.listing ? await core.listings.open(request.listing, vfs, share, path) : null;
+  const kept = request.listing
+    ? await core.listings.open(request.listing, vfs, share, path, request.entriesMax || undefined)
+    : null;
   // Without a kept listing, each page that the filter empties would read the directory again.
   const containing = kept === null ? "" : folded(request.containing ?? "");
   let after = request.after ?? "";

@@ -1,6 +1,7 @@
 import type { Runtime, Timer } from "../../runtime/api.js";
 import type { Vfs } from "../../vfs/api.js";
 import { SortedParts } from "../../vfs/sorted-parts.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 
 /**
  * Names cached for all listings together, about a hundred bytes each. The least recently used is evicted
@@ -29,7 +30,7 @@ export class Listings {
   constructor(private readonly runtime: Runtime) {}
 
   /** The names of a directory under the number of an earlier response, or read now under a new one. */
-  async open(id: number, vfs: Vfs, share: string, path: string): Promise<Listing> {
+  async open(id: number, vfs: Vfs, share: string, path: string, namesMax = Infinity): Promise<Listing> {
     const place = `${share}:${path}`;
     const nowMs = this.runtime.clock.monotonicMs();
     const known = this.byId.get(id);
@@ -41,7 +42,13 @@ export class Listings {
       return known;
     }
     const names = new SortedParts();
-    for await (const part of vfs.names(path)) names.add(part);
+    for await (const part of vfs.names(path)) {
+      names.add(part);
+      if (names.count > namesMax)
+        throw new HoldfastError(ErrorCode.LIMIT_EXCEEDED, `${place} has more than ${namesMax} entries`, {
+          errno: "EFBIG",
+        });
+    }
     const listing = { id: this.newId(), place, names, usedMs: this.runtime.clock.monotonicMs() };
     this.byId.set(listing.id, listing);
     this.names += names.count;

@@ -1,4 +1,5 @@
 import type { Runtime, Timer } from "../../runtime/api.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { limits } from "../../wire/limits.js";
 import { digestOf } from "./ids.js";
 import { Unanswered } from "./model.js";
@@ -104,10 +105,9 @@ export class Listings {
   private readNext(directory: Directory): Promise<Listing> {
     const key = keyOf(directory);
     const reads = this.reads.get(key) ?? { running: Promise.resolve(), next: null };
-    // The client that has asked first may leave meanwhile.
     if (reads.next !== null)
       return reads.next.catch((thrown: unknown) =>
-        thrown instanceof Unanswered ? this.readNext(directory) : Promise.reject(thrown),
+        concernsOnlyReader(thrown) ? this.readNext(directory) : Promise.reject(thrown),
       );
     const read = reads.running.then(() =>
       this.whenAdmitted(directory.account, () => {
@@ -162,6 +162,14 @@ export class Listings {
       names -= listing.size;
     }
   }
+}
+
+/** The client that reads for all may leave meanwhile, and its user may lose the right to list. */
+function concernsOnlyReader(thrown: unknown): boolean {
+  return (
+    thrown instanceof Unanswered ||
+    (thrown instanceof HoldfastError && thrown.code === ErrorCode.ACCESS_DENIED)
+  );
 }
 
 function keyOf({ account, fileId }: Directory): string {

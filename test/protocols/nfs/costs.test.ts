@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { type Directory, Listing, Listings } from "../../../src/protocols/nfs/listings.js";
 import { ResponseQueue, UnreadResponses } from "../../../src/protocols/nfs/responses.js";
 import { Turns } from "../../../src/protocols/nfs/turns.js";
+import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import { limits } from "../../../src/wire/limits.js";
 import { quiet } from "../../filenode/world.js";
 import { recordOf, type Wire } from "./client.js";
@@ -123,6 +124,11 @@ describe("what an NFS client may cost", () => {
       assert.notEqual(later[0], await first);
       for (let page = 0; page < 100; page++) assert.equal(await listings.of(slow, false), later[0]);
       assert.equal(reads, 2);
+    });
+
+    it("a shared read that its user is denied fails no other user", async () => {
+      const denied = directory({}, 1, () => Promise.reject(new HoldfastError(ErrorCode.ACCESS_DENIED, "d")));
+      await Promise.all([assert.rejects(listings.of(denied, true)), listings.of(directory(), true)]);
     });
 
     it("a node reads few directories at a time for an account, and another account does not wait", async () => {

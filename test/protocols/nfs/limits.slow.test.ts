@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { readNames } from "../../../src/protocols/nfs/operations/readdir.js";
 import { limits } from "../../../src/wire/limits.js";
 import * as ops from "./operations.js";
 import { useNfs } from "./world.js";
@@ -20,18 +19,18 @@ describe("the limits of NFS", function () {
     await further.mount();
   });
 
-  it("entries of a directory", async () => {
-    const listingOf = (count: number) =>
-      readNames(
-        async ({ after }) => {
-          const from = Number(after);
-          const length = Math.min(limits.namesPageMax, count - from);
-          const entries = Array.from({ length }, (_, i) => ({ name: String(from + i) }));
-          return { entries, after: String(from + length), more: from + length < count };
-        },
-        () => {},
-      );
-    assert.equal((await listingOf(limits.nfsListedNamesMax)).size, limits.nfsListedNamesMax);
-    await assert.rejects(listingOf(limits.nfsListedNamesMax + 1), { status: "FBIG" });
+  it("entries of a directory, which is not read beyond the limit", async () => {
+    const { a, world } = at;
+    const directory = await a.mkdir("d");
+    let [count, read] = [2 * limits.nfsListedNamesMax, 0];
+    for (const { vfs } of world.nodes.values())
+      vfs.names = async function* () {
+        for (read = 0; read < count; read += 1000)
+          yield Array.from({ length: 1000 }, (_, i) => `${read + i}`);
+      };
+    assert.equal(await a.statusOn(directory, ops.readdir(0n)), "FBIG");
+    assert.equal(read, limits.nfsListedNamesMax);
+    count = limits.nfsListedNamesMax;
+    assert.equal(await a.statusOn(directory, ops.readdir(2n ** 52n - 1n)), "OK");
   });
 });

@@ -69,6 +69,21 @@ describe("NFS on a share with modes", () => {
     assert.equal(await a.statusOn(file, ops.read(ops.ANONYMOUS)), "OK");
   });
 
+  it("shares a listing between users, and checks the permission for each page", async () => {
+    const home = await a.as(ANNA).mkdir("home");
+    for (let i = 0; i < 8; i++) await a.mkdir(`d${i}`, home);
+    await a.on(home, ops.setattr({ mode: 0o750, group: `${ANNA}` }));
+    world.pass(2_000);
+    const last = (await a.on(home, ops.readdir(0n))).entries.at(-1)?.cookie ?? 0n;
+    const next = (await a.on(home, ops.readdir(0n, 400))).entries.at(-1)?.cookie ?? 0n;
+    let reads = 0;
+    world.storageFaults = (operation) => void (reads += Number(operation === "list"));
+    assert.notEqual((await a.as(0).on(home, ops.readdir(next))).entries.length, 0);
+    for (const cookie of [0n, next, last])
+      assert.equal(await a.as(BEN).statusOn(home, ops.readdir(cookie)), "ACCESS");
+    assert.equal(reads, 0);
+  });
+
   it("gives a creator's access to no other user, whose open after a failover may be a replay", async () => {
     await a.as(ANNA).create("f");
     await world.failOver();

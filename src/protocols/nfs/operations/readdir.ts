@@ -90,10 +90,11 @@ async function entriesOf(compound: Compound, directory: ShareFile, isStart: bool
       compound.call(directory, { list: { ...asked, share, path }, expected: { fileId } });
     return (await atPath(compound, directory, at)).list ?? {};
   };
+  // All users of the export share a listing, so each page is authorized first. No entry has this name.
+  if (directory.export.authSys) await list({ names: ["."] });
   const listed: Directory = {
     account: `${principal}/${share}`,
-    // A read that one user is denied must not fail the listings of others.
-    fileId: directory.export.authSys ? `${fileId} ${JSON.stringify(compound.credential)}` : fileId,
+    fileId,
     change: changeOf((await afterwards(infoOf(compound, directory))) ?? {}),
     read: () => readNames(list, (steps) => compound.step(steps)),
   };
@@ -109,7 +110,7 @@ async function entriesOf(compound: Compound, directory: ShareFile, isStart: bool
   };
 }
 
-export async function readNames(
+async function readNames(
   list: (asked: v1.IListRequest) => Promise<v1.IListReply>,
   step: Compound["step"],
 ): Promise<Listing> {
@@ -118,12 +119,12 @@ export async function readNames(
     page = await list({
       namesOnly: true,
       limit: NAMES_PAGE,
+      entriesMax: limits.nfsListedNamesMax,
       after: page.after ?? "",
       listing: page.listing ?? 0,
     });
     await step((page.entries?.length ?? 0) / NAMES_PER_STEP);
     for (const { name } of page.entries ?? []) listing.add(name ?? "");
-    if (listing.size > limits.nfsListedNamesMax) throw new NfsError("FBIG");
   }
   return listing;
 }
