@@ -7,7 +7,7 @@ import type { CallBook } from "./call-book.js";
 import type { CallHandle, CallSpec } from "./call.js";
 import { Connection, type ConnectionOwner } from "./connection.js";
 import type { Emitter, SessionEvents } from "./events.js";
-import type { HandleHome, HandleState } from "./handle-state.js";
+import { type HandleHome, type HandleState, isLater } from "./handle-state.js";
 import type { ClientSettings } from "./options.js";
 import { reclaimAll } from "./reclaim.js";
 import { reactionTo } from "./retry.js";
@@ -39,8 +39,10 @@ export class SessionEngine implements ConnectionOwner, HandleHome {
   readonly #derived = new Map<number, SessionEngine>();
   /** The handles of the session step in progress, in its order. */
   #asked: HandleState[] = [];
-  /** Epoch of the latest break of each lease that was told on the present links. */
-  readonly #breaksHeard = new Map<string, number>();
+  /** The latest break of each lease that was told on the present links. */
+  readonly #breaksHeard = new Map<string, v1.ILeaseBreak>();
+  /** Counts the links on which the handles were taken up. */
+  #takeUps = 0;
 
   constructor(network: ClientNetwork, runtime: Runtime, settings: ClientSettings, origin?: SessionOrigin) {
     this.#network = network;
@@ -97,6 +99,21 @@ export class SessionEngine implements ConnectionOwner, HandleHome {
     if (this.#parent !== null) this.#parent.#derived.delete(this.info?.sessionId ?? 0);
   }
 
+  // New handles
+
+  /** To be called before an open with a lease. A key that no handle has begins a new lease, whose epochs start again. */
+  expectLease(key: Uint8Array): void {
+    const name = key.join();
+    if (this.#breaksHeard.has(name) && this.#withLease(key).length === 0) this.#breaksHeard.delete(name);
+  }
+
+  /** The break of its lease may have come before the response to its open. */
+  addHandle(handle: HandleState): void {
+    this.handles.add(handle);
+    const broken = this.#breaksHeard.get(handle.lease?.key?.join() ?? "");
+    if (broken !== undefined && !isLater(handle.lease, broken)) handle.leaseBroken(broken);
+  }
+
   // Handles on a new link
 
   takeAlong(): v1.IReconnectRequest[] {
@@ -125,7 +142,16 @@ export class SessionEngine implements ConnectionOwner, HandleHome {
     }
     this.#asked = [];
     const stale = [...this.handles].filter((handle) => handle.status === "stale");
-    await reclaimAll(this.#runtime, stale, responded, this);
+    const takeUp = ++this.#takeUps;
+    await reclaimAll(this.#runtime, stale, responded, {
+      // A retry that outlives its link would find the handle connected by the next one, and give it up.
+      ask: (body) =>
+        takeUp === this.#takeUps
+          ? this.ask(body)
+          : Promise.reject(new HoldfastError(ErrorCode.NOT_READY, "the link has ended")),
+      loseHandle: (handle, error) => this.loseHandle(handle, error),
+      handleMoved: (handle, error) => this.handleMoved(handle, error),
+    });
   }
 
   ask(body: v1.IFileRequest): Promise<v1.IFileResponse> {
@@ -231,16 +257,18 @@ export class SessionEngine implements ConnectionOwner, HandleHome {
     return [...this.handles].filter((handle) => sameBytes(handle.id.persistent, persistent));
   }
 
+  #withLease(key: Uint8Array): HandleState[] {
+    return this.#allHandles().filter(({ lease }) => lease !== null && sameBytes(lease.key, key));
+  }
+
   #leaseBreak(broken: v1.ILeaseBreak): void {
     const key = broken.key ?? new Uint8Array(0);
     // Every channel brings a copy; the epoch grows with each break.
     const name = key.join();
-    if (this.#breaksHeard.get(name) === (broken.epoch ?? 0)) return;
-    this.#breaksHeard.set(name, broken.epoch ?? 0);
+    if (this.#breaksHeard.get(name)?.epoch === (broken.epoch ?? 0)) return;
+    this.#breaksHeard.set(name, broken);
     const breakTo = broken.breakTo ?? 0;
-    for (const handle of this.#allHandles())
-      if (handle.lease !== null && sameBytes(handle.lease.key, key))
-        handle.lease = { ...handle.lease, state: breakTo, epoch: broken.epoch ?? 0 };
+    for (const handle of this.#withLease(key)) handle.leaseBroken(broken);
     const acknowledge = async (state = breakTo) => {
       await this.call({ body: { ackLease: { key, state } }, mutating: false });
     };

@@ -81,8 +81,15 @@ export class HandleState implements CallHandle {
   /** The reconnect was answered. */
   reconnected(reply: v1.IOpenReply): void {
     this.id.volatile = reply.handle?.volatile ?? this.id.volatile ?? 0;
-    if (reply.lease) this.lease = reply.lease;
+    const { lease } = reply;
+    if (lease && isLater(this.lease, lease))
+      this.lease = { ...this.lease, state: (this.lease?.state ?? 0) & (lease.state ?? 0) };
+    else if (lease) this.lease = lease;
     if (this.status === "stale") this.status = "open";
+  }
+
+  leaseBroken(broken: v1.ILeaseBreak): void {
+    this.lease = { ...this.lease, state: broken.breakTo ?? 0, epoch: broken.epoch ?? 0 };
   }
 
   /** A free lock bucket, marked busy, or null when all 64 are in use. */
@@ -108,3 +115,10 @@ export class HandleState implements CallHandle {
 /** Buckets of a handle and generations of a bucket (semantics.md B3). */
 const LOCK_BUCKETS = 64;
 const LOCK_NUMBERS = 16;
+
+type WithEpoch = Pick<v1.ILeaseGrant, "epoch">;
+
+/** Breaks and responses can overtake each other. The lease's epoch orders them; it has 16 bits and wraps. */
+export function isLater(one: WithEpoch | null, other: WithEpoch): boolean {
+  return one !== null && (((other.epoch ?? 0) - (one.epoch ?? 0)) & 0x8000) !== 0;
+}

@@ -139,10 +139,11 @@ export class Session {
       open.appInstance = { id: FENCE_INSTANCE, versionLow: options.fence, hasVersion: true };
     if (options.appInstance) open.appInstance = options.appInstance;
     if (options.blob) open.blob = options.blob;
+    if (open.lease?.key) this.#engine.expectLease(open.lease.key);
     const response = await this.#opened(open, options);
     const opened = response.open ?? {};
     const state = new HandleState(opened, { share, path, createGuid, kind }, this.#engine);
-    this.#engine.handles.add(state);
+    this.#engine.addHandle(state);
     return new Handle(state, opened);
   }
 
