@@ -12,6 +12,13 @@ const TIMEOUT_MS = 300_000;
 /** Of all clients in the network. They reach every node. */
 const PLACE = 100;
 
+const ALL_STEPS = ["append", "writeAtEnd", "readLocked"] as const;
+/** The steps of each library client on the journal. Locks and further writers hide races, so some runs have neither. */
+const JOURNAL_ROLES = [
+  [ALL_STEPS, ALL_STEPS, ALL_STEPS],
+  [["append"], ["writeAtEnd"], ["append"]],
+] as const;
+
 export type FileName = Clients["files"][number]["name"];
 
 interface Client {
@@ -30,21 +37,21 @@ export class Clients {
   readonly files: readonly [Counter, Journal, Notice];
   private readonly all: Client[] = [];
   private readonly sessions = new Map<SimProcess, Session>();
-  /** Locks keep most appends and writes from meeting, so half of the runs have none on the journal. */
-  private readonly locksJournal: boolean;
+  private readonly journalRoles: (typeof JOURNAL_ROLES)[number];
 
   constructor(
     private readonly world: LeanWorld,
     private readonly prng: Prng,
   ) {
-    this.locksJournal = prng.chance(0.5);
+    this.journalRoles = prng.pick(JOURNAL_ROLES);
     this.files = [new Counter(world, prng), new Journal(world, prng), new Notice(world, prng)];
   }
 
   async connect(): Promise<void> {
     const { world, prng } = this;
     const [counter] = this.files;
-    for (const i of [0, 1, 2]) await this.add(`library ${i + 1}`, (process) => this.library(process, i));
+    for (const i of [0, 1, 2] as const)
+      await this.add(`library ${i + 1}`, (process) => this.library(process, i));
     await this.add("SMB", async (process) => {
       const times = { giveUpUs: Infinity, pauseUs: 300_000, keptMs: TIMEOUT_MS };
       const file = await new SmbFile(world, process, PLACE, prng, "demo", counter.name, times).open();
@@ -62,7 +69,7 @@ export class Clients {
     this.all.push({ name, process, steps: await connect(process) });
   }
 
-  private async library(process: SimProcess, first: number): Promise<Client["steps"]> {
+  private async library(process: SimProcess, first: 0 | 1 | 2): Promise<Client["steps"]> {
     const { streams, addresses } = this.world;
     const [counter, journal, notice] = this.files;
     const session = await connectOver(streams.clientNetwork(PLACE, process), process.runtime(), {
@@ -79,13 +86,9 @@ export class Clients {
     };
     return {
       counter: { increment: () => counter.increment(handles.counter) },
-      journal: {
-        append: () => journal.append(handles.journal),
-        touchAndAppend: async () =>
-          void (await Promise.all([journal.touch(handles.journal), journal.append(handles.journal)])),
-        writeAtEnd: () => journal.writeAtEnd(handles.journal),
-        ...(this.locksJournal && { readLocked: () => journal.readLocked(handles.journal) }),
-      },
+      journal: Object.fromEntries(
+        this.journalRoles[first].map((step) => [step, () => journal[step](handles.journal)]),
+      ),
       notice: { write: () => notice.write(handles.notice), read: () => notice.read(session) },
     };
   }
@@ -111,15 +114,21 @@ export class Clients {
     }
   }
 
-  /** Pauses a library client that is in a step, so that its replay comes late. Returns the node that has its call. */
-  pauseOne(forUs: number): LeanNode | undefined {
-    const { world, sessions } = this;
-    const busy = this.all.filter(({ doing, process }) => doing !== undefined && sessions.has(process));
-    if (busy.length === 0) return undefined;
-    const { name, process } = this.prng.pick(busy);
-    process.pause(true);
-    world.outages.begin(`client paused: ${name}`, [], forUs, () => process.pause(false));
-    return world.node(sessions.get(process)?.owner ?? "");
+  /** Pauses a library client whose call is parked in the log, so that its replay comes late. Returns the node that has the call. */
+  pauseParked(forUs: number): LeanNode | undefined {
+    const { world } = this;
+    const parked = [...(world.leader()?.state.pending() ?? [])];
+    for (const [process, { id, owner }] of this.sessions) {
+      if (!parked.some(({ sessionId }) => sessionId === id)) continue;
+      process.pause(true);
+      world.outages.begin("client paused", [], forUs, () => process.pause(false));
+      return world.node(owner);
+    }
+    return undefined;
+  }
+
+  get sessionIds(): number[] {
+    return [...this.sessions.values()].map(({ id }) => id);
   }
 
   unfinished(): string[] {

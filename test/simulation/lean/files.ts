@@ -78,7 +78,13 @@ export class Journal extends SharedFile {
 
   async append(handle: Handle): Promise<void> {
     const value = `a${++this.serial}`;
-    this.acknowledge(value, await unless(ErrorCode.FILE_LOCK_CONFLICT, handle.append(recordOf(value))));
+    // The append is parked behind this change, with the size that it saw before.
+    const touched = this.prng.chance(0.7) && handle.setAttributes({ modifiedMs: this.serial });
+    const [offset] = await Promise.all([
+      unless(ErrorCode.FILE_LOCK_CONFLICT, handle.append(recordOf(value))),
+      touched,
+    ]);
+    this.acknowledge(value, offset);
   }
 
   async writeAtEnd(handle: Handle): Promise<void> {
@@ -86,11 +92,6 @@ export class Journal extends SharedFile {
     const value = `w${offset}`;
     const written = handle.write(offset, recordOf(value)).then(() => offset);
     this.acknowledge(value, await unless(ErrorCode.FILE_LOCK_CONFLICT, written));
-  }
-
-  /** Appends have to wait for this. */
-  touch(handle: Handle): Promise<void> {
-    return handle.setAttributes({ modifiedMs: ++this.serial });
   }
 
   async readLocked(handle: Handle): Promise<void> {
@@ -120,7 +121,7 @@ export class Journal extends SharedFile {
       if (found !== value && found !== `w${offset}`)
         throw new Violation(
           "acknowledged write lost",
-          `the journal has "${found}" at ${offset}, not "${value}"`,
+          `the journal has ${JSON.stringify(found)} at ${offset}, not "${value}"`,
         );
     }
     for (const { 0: value, index } of stored.matchAll(/a\d+/g))

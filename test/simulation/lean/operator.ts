@@ -49,6 +49,23 @@ export async function replaceMember(world: LeanWorld, prng: Prng): Promise<void>
   world.sim.tally.situation("member replaced");
 }
 
+/** Failovers gather sessions at one node, where few races are left. This moves one of them to a node that has none. */
+export function rebalance(world: LeanWorld, sessionIds: readonly number[]): void {
+  const owners = sessionIds.map((id) => world.leader()?.state.session(id)?.owner);
+  const sessionId = sessionIds.find((_, i) => owners[i] && owners.indexOf(owners[i]) < i);
+  const to = world.nodes.find(({ name, serves, paused }) => serves && !paused && !owners.includes(name));
+  if (sessionId === undefined || !to?.transfers) return;
+  const request = {
+    operationId: `move-${world.sim.nowUs}`,
+    sessionId,
+    to: to.name,
+    reason: "balance",
+    requestedBy: "operator",
+  };
+  note(world.sim, `operator: moves session ${sessionId} to ${to.name}`);
+  world.follow(to.transfers.begin(request).catch(rejectionOnly));
+}
+
 /** Moves one session away from a node by force, if it has any. Resolves when the session has left. */
 export async function forceTransfer(world: LeanWorld, from: LeanNode): Promise<void> {
   const [session] = world.leader()?.state.sessionsOf(from.name) ?? [];

@@ -5,11 +5,12 @@ import { failureOf } from "../../../src/testing/cluster-world/run-cluster.js";
 import { Clients } from "./clients.js";
 import { type Fault, FAULTS } from "./faults.js";
 import { type LeanNode, note } from "./node.js";
-import { forceTransfer, replaceMember } from "./operator.js";
+import { forceTransfer, rebalance, replaceMember } from "./operator.js";
 import { SECOND_US } from "./outages.js";
 import { LeanWorld } from "./world.js";
 
-const BURSTS = 14;
+const ROUNDS = 10;
+const AIM_US = 500;
 /** The 10 s that clients may wait for one fault, after the 10 s for which a call or a coordinator may still wait for earlier ones. */
 const BOUND_US = 20 * SECOND_US;
 /** For so long all is well before the faults must have left no trace. */
@@ -61,17 +62,33 @@ class LeanRun {
     const faults = prng.shuffle<Fault>(Object.values(FAULTS)).slice(0, prng.between(1, 5));
     const files = [prng.pick(clients.files), prng.pick(clients.files)];
     const faultsAtOnceMax = prng.pick([1, 2, 4]);
-    for (let i = 0; i < BURSTS; i++) {
+    for (let i = 0; i < ROUNDS; i++) {
       const spreadUs = world.settings.shareMeanUs * prng.pick([1, 4]) + 2_000;
-      clients.burst(prng.pick(files).name, spreadUs);
-      await world.pause(prng.exponential(2 * spreadUs));
+      const { name } = prng.pick(files);
+      clients.burst(name, spreadUs);
       if (world.outages.count < faultsAtOnceMax) {
         const forUs = prng.below(prng.pick([1, 2, 4]) * SECOND_US);
-        const owner = prng.chance(0.4) ? clients.pauseOne(forUs + prng.below(3 * SECOND_US)) : undefined;
-        prng.pick(faults)(world, owner ?? prng.pick(world.nodes), forUs, prng);
+        prng.pick(faults)(world, await this.victim(spreadUs, forUs), forUs, prng);
+        await world.pause(prng.exponential(10 * spreadUs));
+        clients.burst(name, spreadUs);
       }
-      await world.pause(prng.exponential(0.6 * SECOND_US));
+      await world.pause(prng.exponential(0.7 * SECOND_US));
+      rebalance(world, clients.sessionIds);
+      await world.pause(prng.exponential(0.1 * SECOND_US));
     }
+  }
+
+  /** Waits for a moment within a burst. Half of the time that is when a call is parked, and the victim is its node. */
+  private async victim(spreadUs: number, forUs: number): Promise<LeanNode> {
+    const { world, clients, prng } = this;
+    if (prng.chance(0.5)) await world.pause(prng.exponential(2 * spreadUs));
+    else
+      for (let waitedUs = 0; waitedUs < 3 * spreadUs; waitedUs += AIM_US) {
+        await world.pause(AIM_US);
+        const owner = clients.pauseParked(forUs + prng.below(4 * SECOND_US));
+        if (owner) return owner;
+      }
+    return prng.pick(world.nodes);
   }
 
   /** Liveness mode: a majority, the core, is made well. All other faults last, and the clients have to go on all the same. */
