@@ -13,6 +13,7 @@ import {
   lagsOf,
   SLOW_DISK_MS,
 } from "./peer-reports.js";
+import { bestSuccessor } from "./succession.js";
 
 /** Problems that are told in other ways too. */
 export const NO_LEADER = "no leader is known";
@@ -94,9 +95,12 @@ function diskReason({ storage }: Member): string | null {
   return oldestMs >= DISK_STALL_MS ? `a disk write has been pending for ${Math.round(oldestMs)} ms` : null;
 }
 
-function loopReason({ fitness }: Member, nowMs: number): string | null {
+function loopReason(member: Member, nowMs: number): string | null {
+  const { fitness, reports } = member;
   fitness.stallsMs = fitness.stallsMs.filter((atMs) => nowMs - atMs < STALL_WINDOW_MS);
   if (fitness.stallsMs.length < LOOP_STALLS_MAX) return null;
+  // Where load stalls all members, leadership would only go round.
+  if (reports.peers.get(bestSuccessor(member))?.report.stalls) return null;
   return `the event loop stalled ${fitness.stallsMs.length} times in ${STALL_WINDOW_MS} ms`;
 }
 

@@ -146,6 +146,7 @@ export class Duties {
 export class Fitness {
   /** When its event loop was blocked. */
   stallsMs: number[] = [];
+  lastStallMs = -Infinity;
   lastDemotionMs = -Infinity;
   readonly disk = new DiskLatency();
 }

@@ -23,6 +23,8 @@ export const SLOW_DISK_MS = 200;
 const SLOW_DISK_FACTOR = 4;
 /** A write that has been in flight for so long says more about the disk than those that have ended. */
 export const DISK_STALL_MS = 1_000;
+/** Under load the stalls of an event loop come in bursts, so only a long time without one means something. */
+const CALM_MS = 60_000;
 
 export function heardFrom({ reports }: Member, from: RaftId): void {
   const peer = reports.peers.get(from);
@@ -68,6 +70,7 @@ export function ownReport(member: Member): v1.IPeerReport {
     hears: peers.filter(([, peer]) => isHeard(peer)).map(([id]) => id),
     links: peers.filter(([, peer]) => isLinked(member, peer)).length,
     applied: member.position.index,
+    stalls: member.clock.monotonicMs() - member.fitness.lastStallMs < CALM_MS,
     diskMs: Math.round(Math.max(member.fitness.disk.ms, hungMs(member))),
   };
 }

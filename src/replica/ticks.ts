@@ -81,7 +81,10 @@ function measure({ meter, raft, stateWrites, reads }: Member): void {
 /** The loop was blocked: messages that arrived meanwhile have not been read yet. */
 export function stalled({ dead, fitness, clock, meter, raft }: Member, lateMs: number): void {
   if (dead !== null) return;
-  if (lateMs >= STALL_MS) fitness.stallsMs.push(clock.monotonicMs());
+  if (lateMs >= STALL_MS) {
+    fitness.lastStallMs = clock.monotonicMs();
+    fitness.stallsMs.push(fitness.lastStallMs);
+  }
   fitness.disk.loopStalled(lateMs);
   meter.count("event_loop_stalls");
   raft.stalled();

@@ -47,7 +47,7 @@ export class Canary {
   /** Why the latest write failed; empty if it did not. */
   failure = "";
   private respondedMs = -Infinity;
-  /** When the last round succeeded. */
+  /** When the last round succeeded, plus the stalls of the event loop since. */
   private wellMs: number;
   /** The first and the latest question of another node whose share stalls, and the timely writes begun since the first. */
   private readonly asked = { firstMs: -Infinity, lastMs: -Infinity, timely: 0 };
@@ -72,6 +72,11 @@ export class Canary {
   stop(): void {
     this.stopped = true;
     this.timer?.cancel();
+  }
+
+  /** A test write takes several turns of the event loop. The time for which that was late is not the storage's. */
+  loopStalled(forMs: number): void {
+    this.wellMs = Math.min(this.wellMs + forMs, this.runtime.clock.monotonicMs());
   }
 
   /** False when the share has not responded for too long. */

@@ -64,6 +64,25 @@ describe("lease promises", () => {
     assert.equal(late.error?.code, ErrorCode.LEASE_LOST);
   });
 
+  it("do not lapse during a long poll phase, whose later heartbeats are still unread", async () => {
+    const world = new World();
+    const { view } = nodes(up("a"));
+    const promises = new LeasePromises(
+      config,
+      world.clock,
+      () => view,
+      () => false,
+    );
+    const polledMs = world.clock.monotonicMs();
+    promises.heartbeat(beat("a"), 3);
+    await world.pass(1_500);
+    assert.deepEqual(
+      promises.revoked(() => true, polledMs),
+      [],
+    );
+    assert.equal(promises.heartbeat(beat("a"), 3).granted, true);
+  });
+
   it("end at once when the companion of that very process reports its end, and for nobody else", async () => {
     const world = new World();
     const { view, byName } = nodes(up("a"), up("b"));

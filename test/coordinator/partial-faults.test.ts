@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { Transfers } from "../../src/coordinator/index.js";
 import { faultWarnings, linkProblems } from "../../src/node/partial-faults.js";
+import { stalled } from "../../src/replica/ticks.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { conf, memberRecord } from "../replica/cluster.js";
 import { LeaseCluster } from "./lease-cluster.js";
@@ -87,6 +88,16 @@ describe("no node loses its lease", () => {
     const { term } = hosts.leader.leader();
     for (const id of [1, 2, 3]) hosts.disk(id).syncMs = 400;
     await hosts.work(15_000);
+    assert.deepEqual([hosts.leader.leader().term, [...hosts.lapsed]], [term, []]);
+  });
+
+  it("when load stalls all event loops, and leadership stays", async () => {
+    const [hosts] = await LeaseCluster.start();
+    const { term } = hosts.leader.leader();
+    for (let i = 0; i < 6; i++) {
+      for (const { member } of hosts.cluster.running) stalled(member, 300);
+      await hosts.work(1_000);
+    }
     assert.deepEqual([hosts.leader.leader().term, [...hosts.lapsed]], [term, []]);
   });
 

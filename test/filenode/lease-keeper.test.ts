@@ -280,13 +280,13 @@ describe("the keeper of the node lease", () => {
     monitor.stop();
   });
 
-  it("stops beating while the event loop is stuck again and again", async () => {
+  it("goes on beating while the event loop is late, and does not blame the storage for that", async () => {
     const { time, monitor, pass } = await setup();
-    for (let i = 0; i < 3; i++) {
-      time.advance(900);
+    for (let i = 0; i < 5; i++) {
+      time.advance(1_600);
+      assert.deepEqual([monitor.withheld, monitor.doubts], ["", []]);
       await quiet();
     }
-    assert.equal(monitor.withheld, "the event loop is stuck");
     await pass(600);
     assert.equal(monitor.withheld, "");
     assert.ok(monitor.leftMs() > 0);

@@ -68,13 +68,10 @@ interface Stall {
 }
 
 const RETRY_MS = 200;
-/** Heartbeats that come so much later than planned, several in a row, are not sent: the event loop is stuck. */
-const LATE_MS = 500;
-const LATE_IN_A_ROW_MAX = 3;
 
 /**
  * Keeps this node's lease: registers the node, sends heartbeats to all coordinators, and knows until when a
- * majority has promised not to declare it down. Heartbeats stop while the event loop is stuck, or while a
+ * majority has promised not to declare it down. Heartbeats stop while a
  * share does not respond here and does at another node. Where it hangs for all, a failover would cure nothing
  * and stop the other shares. An incarnation that a majority has revoked is given up; the node registers a new
  * one.
@@ -88,7 +85,7 @@ export class LeaseKeeper implements NodeLease {
   private beat: Timer | null = null;
   private membersTimer: Timer | null = null;
   private plannedMs = 0;
-  private lateInARow = 0;
+  private lastWithheld = "";
   private renewing = false;
   private coordinators: readonly string[] = [];
   /** As the own coordinator's latest grant has named them. */
@@ -160,9 +157,9 @@ export class LeaseKeeper implements NodeLease {
   /** Why no heartbeat is sent at present; empty when one is. For health checks. */
   get withheld(): string {
     if (this.unserved !== "") return this.unserved;
-    const isShared = this.stall?.isOwn === false && this.leftMs() > 0;
-    if (!isShared && this.canaries.some((canary) => !canary.healthy)) return "a share does not answer";
-    if (this.lateInARow >= LATE_IN_A_ROW_MAX) return "the event loop is stuck";
+    // An incarnation that has served goes on until another node does better, also after a gap in its lease.
+    const goesOn = !this.stall?.isOwn && !this.renewing && Number.isFinite(this.leftMs());
+    if (!goesOn && this.canaries.some((canary) => !canary.healthy)) return "a share does not answer";
     return "";
   }
 
@@ -229,9 +226,13 @@ export class LeaseKeeper implements NodeLease {
     if (this.stopped) return;
     const { clock, scheduler } = this.env.runtime;
     const now = clock.monotonicMs();
-    const late = now - this.plannedMs > LATE_MS;
-    this.lateInARow = late ? this.lateInARow + 1 : 0;
-    if (this.present > 0 && !this.renewing && this.withheld === "") this.send(now);
+    for (const canary of this.canaries) canary.loopStalled(Math.max(0, now - this.plannedMs));
+    if (this.present > 0 && !this.renewing) {
+      const reason = this.withheld;
+      if (reason === "") this.send(now);
+      else if (reason !== this.lastWithheld) this.env.runtime.log.warn({ reason }, "heartbeats are withheld");
+      this.lastWithheld = reason;
+    }
     const pauseMs = this.pauseMs();
     this.plannedMs = now + pauseMs;
     this.beat = scheduler.after(pauseMs, () => this.tick(), "routine");
