@@ -79,7 +79,7 @@ export function addMoves(program: Command): void {
       .option("--to <node>", "target node (default: chosen by the placement rule)")
       .option("--dry-run", "show the plan, its obstacles and its hash; change nothing")
       .option("--apply-plan <hash>", "proceed only if the plan still has this hash; else exit 5")
-      .option("--force", "proceed even if the owner does not respond; requires --reason")
+      .option("--force", "revoke the lease of an owner that does not respond; requires --reason")
       .option("--async", "print the operation's id and do not wait")
       .addOption(reason());
   move(
