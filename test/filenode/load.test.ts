@@ -111,9 +111,10 @@ describe("a file node that loads what it owns", () => {
     await alice.refused(ErrorCode.FILE_CLOSED, { write });
 
     const lease = { key: guidOf("lease"), state: 1, version: 2 };
-    await bob.openFile("f", { createGuid: guidOf("reader"), lease });
-    resync();
+    const opening = bob.openFile("f", { createGuid: guidOf("reader"), lease });
     await quiet();
+    resync();
+    await opening;
     await carol.write(third, 10, "again");
     assert.equal(bob.notices.filter(({ leaseBreak }) => leaseBreak).length, 1);
   });
