@@ -4,6 +4,7 @@ import { COORDINATOR_BUGS } from "./bugs/coordinator.js";
 import { FENCE_BUGS } from "./bugs/fences.js";
 import { FILENODE_BUGS } from "./bugs/filenode.js";
 import { LATE_MEMBER_BUGS } from "./bugs/late-member.js";
+import { LEAN_BUGS } from "./bugs/lean.js";
 import { POSIX_BUGS } from "./bugs/posix.js";
 import { RAFT_BUGS } from "./bugs/raft.js";
 import { RECLAIM_BUGS } from "./bugs/reclaims.js";
@@ -34,6 +35,7 @@ export type Finder =
   | "scenes"
   | "replays"
   | "fences"
+  | "lean"
   | "damagedRocksdb"
   | "rocksdbScenes";
 
@@ -44,6 +46,7 @@ export type BugName =
   | keyof typeof FENCE_BUGS
   | keyof typeof FILENODE_BUGS
   | keyof typeof LATE_MEMBER_BUGS
+  | keyof typeof LEAN_BUGS
   | keyof typeof LEGACY_STATE_BUGS
   | keyof typeof POSIX_BUGS
   | keyof typeof RAFT_BUGS
@@ -73,6 +76,7 @@ export const BUGS: readonly KnownBug[] = [
   ...known(LEGACY_STATE_BUGS),
   ...known(COORDINATOR_BUGS, "cluster"),
   ...known(FENCE_BUGS, "fences"),
+  ...known(LEAN_BUGS, "lean"),
   ...known(REPLICA_BUGS, "cluster"),
   ...known(STORAGE_BUGS, "damaged"),
   ...known(ROCKSDB_BUGS, "damagedRocksdb", "rocksdbScenes"),

@@ -60,7 +60,7 @@ export interface ClusterParts {
    * first meeting; where no disk is ever exchanged it would find nothing.
    */
   readonly remembersDisks?: boolean;
-  /** A response to a heartbeat shares the fate of its request's direction; see `SimPeerNetwork`. */
+  /** True: a blocked direction spares the responses to heartbeats, whose connection was dialled the other way. */
   readonly cutsOneConnection?: boolean;
   readonly companions?: Companions;
   /** Null or absent: the cluster has no fence. */

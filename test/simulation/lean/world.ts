@@ -51,7 +51,7 @@ export class LeanWorld implements ClusterParts {
     this.settings = settings;
     this.cutsOneConnection = settings.cutsOneConnection;
     this.network = new SimNetwork(sim, seeds.stream("network"), (_from, _to, run) => run());
-    this.peers = new SimPeerNetwork(sim, this.network, settings.cutsOneConnection);
+    this.peers = new SimPeerNetwork(sim, this.network, true);
     this.streams = new SimStreams(sim, this.network, seeds.stream("streams"));
     this.streams.observer = {
       answered: (...response) => this.guard(() => this.checks.answered(...response)),

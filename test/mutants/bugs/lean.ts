@@ -1,0 +1,42 @@
+import type { Bugs, Patch } from "../bug.js";
+
+const COORDINATOR = "coordinator/coordinator.js";
+
+/** No cluster has this feature, so the code for older versions runs. */
+const without = (feature: string): Patch => [
+  "state/versions.js",
+  "function supports(cluster, feature) {",
+  `function supports(cluster, feature) { if (feature === "${feature}") return false;`,
+];
+
+/** Known bugs that need a node which is ill but not dead, or clients that race on one file. */
+export const LEAN_BUGS = {
+  laggingNodeKeepsLease: {
+    rule: "node leases",
+    breaks: "a node that cannot follow the log keeps its lease, and calls at healthy nodes wait for it",
+    patches: [[COORDINATOR, "this.laggingNodes.tick();", ""]],
+  },
+  revocationNeverCleared: {
+    rule: "node leases",
+    breaks: "a minority's revocation stays, and costs the node its lease when another coordinator stops",
+    patches: [
+      [COORDINATOR, "mayReinstate: () =>", "mayReinstate: () => false &&"],
+      ["coordinator/lease-promises.js", "reinstatable: true", "reinstatable: false"],
+    ],
+  },
+  leaseWithoutBarrier: {
+    rule: "F10",
+    breaks: "a write at a node that has not heard of a lease yet never breaks it",
+    patches: [["state/steps/opening.js", '!tx.has("leaseBarriers")', "true"]],
+  },
+  inheritedAppendUndrained: {
+    rule: "F10",
+    breaks: "a node that inherits a parked append takes back a write that it has acknowledged",
+    patches: [without("parkedBarrierDrains")],
+  },
+  appendPassesLock: {
+    rule: "F2",
+    breaks: "an append in flight changes a file under another client's exclusive lock",
+    patches: [without("locksOrderEffects")],
+  },
+} as const satisfies Bugs;

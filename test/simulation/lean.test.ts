@@ -1,0 +1,17 @@
+import assert from "node:assert/strict";
+import { repeats, seedsOr } from "../soak.js";
+import { Campaign, printFailure } from "./campaign.js";
+import { leanWorld } from "./worlds.js";
+
+const SEEDS = seedsOr(1, repeats(20, 500));
+
+describe("simulation of the lean world", () => {
+  it(`passes ${SEEDS.length} seeds from ${SEEDS[0]} on, the first one the same way twice`, async () => {
+    const campaign = new Campaign(leanWorld);
+    for (const seed of SEEDS) await campaign.run(seed, seed === SEEDS[0]);
+    for (const report of campaign.failures) printFailure(report);
+    assert.equal(campaign.failures.length, 0);
+    assert.deepEqual(campaign.missingSituations(), []);
+    assert.ok(campaign.acknowledgedWrites > 10 * SEEDS.length);
+  });
+});
