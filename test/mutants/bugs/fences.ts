@@ -18,7 +18,7 @@ export const FENCE_BUGS = {
   fenceByDeposedLeader: {
     rule: "fences",
     breaks: "a leader fences without having a majority confirm its leadership",
-    patches: [[FENCING, " || !(await this.stillLeads())", ""]],
+    patches: [[FENCING, " || !(await this.stillLeads(node))", ""]],
   },
   fenceOfItself: {
     rule: "fences",
