@@ -102,7 +102,8 @@ describe("SMB: bad input ends in an answer or with the connection", () => {
       await quiet();
       const heard = response !== null || anna.interim.length > interim;
       assert.ok(heard, `no answer in round ${round}: command ${command}, ${bad.toString("hex")}`);
-      if (anna.closed || round % 100 === 99) ready = null;
+      // A request may have ended the session. Further ones would reach no handler, and the server has no key for their responses.
+      if (anna.closed || anna.connection.sessions.size === 0 || round % 100 === 99) ready = null;
     }
     const errors = world.log.lines.filter(({ level }) => level === "error");
     assert.deepEqual(errors.slice(0, 3), []);
