@@ -23,5 +23,5 @@ export function openRootWarning(
   mode: number,
 ): string | null {
   if ((mode & OTHERS_ENTER) === 0) return null;
-  return `share ${share} has ${kind}, but its directory has mode ${mode.toString(8)}: local users reach its files past them. Next: chmod 700 ${quoted(path)}`;
+  return `share ${share} has ${kind}, but its directory has mode ${mode.toString(8)}: local users reach its files past them. Next: as the directory's owner, chmod 700 ${quoted(path)}`;
 }
