@@ -1,12 +1,13 @@
 /**
- * The owner record of a symbolic link, FIFO or socket NAME is the empty file `.holdfast-owner-NAME` beside it. It carries the attribute
- * `user.holdfast.posix` in that file's place, so every copy of the directory has it. The records of hard links are hard links too.
+ * The owner record of a symbolic link, FIFO or socket NAME is the empty file `.holdfast-owner-NAME` beside it. So every copy of the
+ * directory has it. The records of hard links are hard links too. A record's attribute `user.holdfast.owner` has mode, uid and gid as in
+ * posix-labels.ts, and then the SHA-256 of the link's text: a link is followed with its owner's rights, so no other may pass for it.
  *
  * A record gets a new name before its file does, and loses the old one after it. So a crash leaves at worst a record without a file,
  * which goes with its directory, or when the next special file takes that name.
  */
 import { createHash } from "node:crypto";
-import { lstat, unlink } from "node:fs/promises";
+import { lstat, readlink, unlink } from "node:fs/promises";
 import { errnoOf } from "../wire/errno.js";
 import { ErrorCode } from "../wire/errors.js";
 import { limits } from "../wire/limits.js";
@@ -16,7 +17,7 @@ import { extendedAttributes } from "./extended-attributes.js";
 import { removeIfThere, unless } from "./names.js";
 import { RESERVED_PREFIX } from "./paths.js";
 import { isGone } from "./posix-errors.js";
-import { decodeLabels, encodeLabels, LABELS } from "./posix-labels.js";
+import { decodeLabels, encodeLabels } from "./posix-labels.js";
 
 /** A share whose entries system calls can reach by a name, as `PosixVfs` offers it. */
 export interface NamedVfs extends Vfs {
@@ -25,6 +26,8 @@ export interface NamedVfs extends Vfs {
 }
 
 const PREFIX = `${RESERVED_PREFIX}-owner`;
+const ATTRIBUTE = "user.holdfast.owner";
+const DIGEST_BYTES = 32;
 
 /** The path of a file's record. A name that leaves no room for the prefix is hashed. */
 export function ownerRecordOf(path: string): string {
@@ -44,22 +47,31 @@ export async function keepsOwnerRecords(vfs: NamedVfs): Promise<boolean> {
 }
 
 /**
- * Reads the record that system calls reach by `name`; null if there is none. Any user of an earlier server could make a file of that
- * name, so it counts only if it belongs to one of `uids` on the storage.
+ * Reads the record of the file that system calls reach by `name`; null if it has none. Any user of an earlier server could make such a
+ * file, so it counts only if it belongs to one of `uids` on the storage.
  */
 export async function readOwnerRecord(
   name: string,
   ...uids: (number | undefined)[]
 ): Promise<PosixLabels | null> {
   try {
-    const stats = await lstat(name);
+    const stats = await lstat(ownerRecordOf(name));
     if (!stats.isFile() || !uids.includes(stats.uid)) return null;
-    const value = await (await extendedAttributes())?.getOwn(name, LABELS);
-    return value ? decodeLabels(value) : null;
+    const value = await (await extendedAttributes())?.getOwn(ownerRecordOf(name), ATTRIBUTE);
+    if (!value?.subarray(-DIGEST_BYTES).equals(await digestOf(name))) return null;
+    return decodeLabels(value.subarray(0, -DIGEST_BYTES));
   } catch (error) {
     if (isGone(error)) return null;
     throw error;
   }
+}
+
+/** A FIFO or socket has an empty text. */
+async function digestOf(name: string): Promise<Buffer> {
+  const text = await readlink(name, "buffer").catch((error: unknown) =>
+    errnoOf(error) === "EINVAL" ? "" : Promise.reject(error),
+  );
+  return createHash("sha256").update(text).digest();
 }
 
 /** A new record is durable with the next fsync of its directory. With `onlyNew`, what another node has written meanwhile stays. */
@@ -70,13 +82,14 @@ export async function writeOwnerRecord(
   onlyNew = false,
 ): Promise<void> {
   const record = ownerRecordOf(path);
+  const value = Buffer.concat([encodeLabels(labels), await vfs.at(path, path, digestOf)]);
   const system = await extendedAttributes();
   await unless(
     ErrorCode.OBJECT_NAME_COLLISION,
     vfs.create(record).then((file) => file.close()),
   );
   await vfs.pinned(record, `set the owner of ${path}`, async (name) =>
-    system?.set(name, LABELS, encodeLabels(labels), onlyNew).catch((error: unknown) => {
+    system?.set(name, ATTRIBUTE, value, onlyNew).catch((error: unknown) => {
       if (errnoOf(error) !== "EEXIST") throw error;
     }),
   );

@@ -42,7 +42,7 @@ export async function makeSpecialFile(name: string, type: SpecialType): Promise<
 
 /** Storage may map the nodes' user to another, who then owns both the record and the special file. `uid` is that of the latter. */
 function recordBeside(name: string, uid: number): Promise<PosixLabels | null> {
-  return readOwnerRecord(ownerRecordOf(name), process.geteuid?.(), uid);
+  return readOwnerRecord(name, process.geteuid?.(), uid);
 }
 
 /** The stat of a special file with what its record says. System calls reach the file by `name`. */
@@ -88,6 +88,8 @@ export async function setOwner(
     await vfs.syncDirectory(OWNERS);
   }
   if (hasRecord) {
+    // What an earlier file has left there may still be the record of its other names.
+    if (own === null && !resetsLabels) await removeIfThere(vfs, ownerRecordOf(path));
     await writeOwnerRecord(vfs, path, after);
     if (own === null) await vfs.syncDirectory(parentOf(path));
   }

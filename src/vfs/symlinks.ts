@@ -53,7 +53,9 @@ export function withSymlinks(posix: PosixVfs, root: string, vfs: Vfs = posix): V
       const found = name === ".." ? null : await linkAt(next);
       if (found !== null) {
         const now = await posix.stat(next, { posix: true }).catch(orNull);
-        // The text must not be that of another link, which had the name for a moment.
+        const after = await linkAt(next);
+        // Neither the text nor the owner record may be that of another link, which had the name for a moment.
+        if (after?.own.fileId !== found.own.fileId || after.changedNs !== found.changedNs) return null;
         if (now?.fileId !== found.own.fileId || now.posix?.changedNs !== found.changedNs) return null;
         owners.push(now.posix.uid);
       }

@@ -176,6 +176,17 @@ describe("symbolic links, FIFOs and sockets on a real directory", () => {
     assert.deepEqual([shown(await one.stat(long)), records().length], ["symlink 7:8 777", 1]);
   });
 
+  it("never shows a link with the owner of the one that is about to replace it", async () => {
+    const { one } = await start();
+    await one.change(MAKE.symlink("old"));
+    await one.change({ symlink: { ...at("new"), target: "other", posix: { uid: 7, gid: 8 } } });
+    await closing(await PosixVfs.open(disk.at()), (vfs) =>
+      withOwnerRecordAt(vfs, "new", "old", async () =>
+        assert.notEqual((await one.stat("old")).posix?.uid, 7),
+      ),
+    );
+  });
+
   it("removes and replaces a directory that holds only the record of a file that is gone", async () => {
     const { one } = await start();
     for (const path of ["a", "b"]) {

@@ -65,7 +65,7 @@ export async function examine(parts: StepParts, entry: Entry, isRoot: boolean): 
   const stat = toVfsStat(entry.stats);
   const record = recordBeside(entry);
   const labels = hasRecord(entry)
-    ? ((record === null ? null : await readOwnerRecord(record, node.uid)) ??
+    ? ((record === null ? null : await readOwnerRecord(textOf(entry.inDirectory), node.uid)) ??
       (await readInodeRecord(vfs, stat.fileId)))
     : decodeLabels(await system.get(entry.name, LABELS));
   const found = (mode: number, { uid = stored.uid, gid = stored.gid }: PosixLabels) => ({
