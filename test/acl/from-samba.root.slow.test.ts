@@ -4,6 +4,7 @@ import { execFileSync } from "node:child_process";
 import { chmodSync, chownSync, mkdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse } from "yaml";
+import { readMarks } from "../../src/vfs/shares/protection.js";
 import { giveToService, isRoot, SERVICE_ID } from "../service-user.js";
 import { type AclNode, outputOf, PASSWORD, runProgram, startAclNode } from "./acl-node.js";
 import { commandsOf } from "./manual.js";
@@ -158,6 +159,7 @@ describe("moving from Samba", function () {
       if (words[1] === "samba") printed = output;
     }
     assert.equal(statSync(join(share, "anna/diary")).uid, SERVICE_ID);
+    assert.deepEqual(await readMarks(share), [{ protection: "acls", hasAttribute: true }]);
     assert.match(
       await outputOf(holdfast("import", "files", "office")),
       new RegExp(`imported before: +${PATHS.length}\\n`),
@@ -176,9 +178,10 @@ describe("moving from Samba", function () {
 
     await node.cluster.destroy();
     node = undefined;
-    execFileSync("find", [share, "-name", ".holdfast*", "-prune", "-exec", "rm", "-r", "{}", "+"]);
     const [[, ...back] = []] = commandsOf("operating/moving-from-samba.md", /--reverse/);
     assert.match((await holdfast(...back)).stderr, /^\S+anna\/diary: .* only its owner gets access\n$/);
+    assert.deepEqual(await readMarks(share), []);
+    execFileSync("find", [share, "-name", ".holdfast*", "-prune", "-exec", "rm", "-r", "{}", "+"]);
     const butDiary = (text: string) => text.replace(/# file: \S+diary\n.*?\n\n/gs, "");
     assert.equal(butDiary(posix()), butDiary(before));
     const { uid, mode } = statSync(join(share, "anna/diary"));

@@ -1,7 +1,7 @@
 import { appendFileSync, closeSync, fsyncSync, openSync } from "node:fs";
 import { type ExtendedAttributes, extendedAttributes } from "../../vfs/extended-attributes.js";
 import { inodeMetadata } from "../../vfs/metadata.js";
-import { markTree } from "../../vfs/shares/protection.js";
+import { markTree, unmarkTree } from "../../vfs/shares/protection.js";
 import { printable } from "../../wire/format.js";
 import { shareKey } from "../../wire/share-key.js";
 import { type CliContext, usageError } from "../context.js";
@@ -110,7 +110,10 @@ async function reverse(
     throw usageError(printable(`there is no file ${undo}`), "name the file that the import has written");
   const findings = new Findings();
   const changed = await restoreTree({ ...parts, records, report: findings.report }, apply);
-  if (apply) run("sync", "--file-system", root);
+  if (apply) {
+    await unmarkTree(root, "acls");
+    run("sync", "--file-system", root);
+  }
   const { problems, notes } = findings;
   printResponse(
     context,
