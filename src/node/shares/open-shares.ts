@@ -1,5 +1,5 @@
 import { sleep } from "../../runtime/wait.js";
-import { readFile } from "node:fs/promises";
+import { readFile, stat } from "node:fs/promises";
 import { ShareOwnership, type ShareRegister } from "../../vfs/shares/share-ownership.js";
 import type { FileIdRegister } from "../../vfs/shares/file-ids.js";
 import { ShareMonitor } from "../../vfs/shares/monitor.js";
@@ -103,7 +103,8 @@ export function monitorFactory(parts: ShareParts): (share: Share) => ShareMonito
         // A node of an earlier release would turn a setting off, or rename a link, and leave the mark or the record behind.
         if (!isPortable() || isStopped()) return false;
         const protection = protectionOf(current());
-        if (protection !== null) await markTree(path, protection, { name: config.name });
+        if (protection !== null && !(await isAlsoServedOtherwise(current(), config.shares)))
+          await markTree(path, protection, { name: newId() });
         migrateOwners(vfs, isStopped).then(
           (files) =>
             files > 0 &&
@@ -119,6 +120,25 @@ export function monitorFactory(parts: ShareParts): (share: Share) => ShareMonito
       },
     });
   };
+}
+
+/** True if the operator has accepted a second share of this directory with another protection. A mark would withhold that one. */
+async function isAlsoServedOtherwise(share: Share, shares: readonly Share[]): Promise<boolean> {
+  const idOf = ({ path }: Share) =>
+    stat(path, { bigint: true }).then(
+      ({ dev, ino }) => `${dev}:${ino}`,
+      () => path,
+    );
+  for (const other of shares) {
+    const mayOverlap = share.acceptOverlap || other.acceptOverlap;
+    if (
+      mayOverlap &&
+      protectionOf(other) !== protectionOf(share) &&
+      (await idOf(other)) === (await idOf(share))
+    )
+      return true;
+  }
+  return false;
 }
 
 /**

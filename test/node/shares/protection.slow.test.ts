@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { existsSync, renameSync } from "node:fs";
+import { existsSync, renameSync, rmSync } from "node:fs";
 import { closing } from "../../../src/runtime/closing.js";
 import { MIGRATED } from "../../../src/vfs/inode-records.js";
 import { PosixVfs } from "../../../src/vfs/posix-vfs.js";
@@ -24,6 +24,16 @@ describe("a tree that knows how it is protected", () => {
     const line = new RegExp(`share ${share} is withheld: [^;]*${why}[^;]*holdfast shares accept ${share}`);
     await until(`status has ${line}`, WITHIN_MS, async () => line.test(String((await node.state()).errors)));
     assert.equal(await isServed(share), false);
+  }
+
+  async function addInodeRecord(path: string): Promise<void> {
+    await closing(
+      await PosixVfs.open(path, undefined, undefined, { isPortable: () => false }),
+      async (vfs) => {
+        await vfs.symlink("link", "target");
+        await vfs.setAttributes("link", { labels: { uid: 2001 } });
+      },
+    );
   }
 
   it("is withheld while its setting is gone or swapped, and the others go on", async () => {
@@ -56,15 +66,21 @@ describe("a tree that knows how it is protected", () => {
     await node.change("reset", "home");
   });
 
+  it("stays unmarked where a second share serves it without modes", async () => {
+    const path = node.mkdir("home");
+    await addInodeRecord(path);
+    await node.start([{ name: "open", path, acceptOverlap: true }]);
+    await until("the owners are migrated", WITHIN_MS, () => existsSync(`${path}/${MIGRATED}`));
+    rmSync(`${path}/${MIGRATED}`);
+    await node.change("add", "home", { modes: true });
+    // The migration follows the marking.
+    await until("the owners are migrated", WITHIN_MS, () => existsSync(`${path}/${MIGRATED}`));
+    assert.deepEqual([await marks(path), await isServed("open")], ["", true]);
+  });
+
   it("is marked and migrated when it is served, and withheld once a copy has dropped its attributes", async () => {
     const path = node.mkdir("home");
-    await closing(
-      await PosixVfs.open(path, undefined, undefined, { isPortable: () => false }),
-      async (vfs) => {
-        await vfs.symlink("link", "target");
-        await vfs.setAttributes("link", { labels: { uid: 2001 } });
-      },
-    );
+    await addInodeRecord(path);
     await node.start([{ name: "home", path, modes: true }]);
     await marked(path);
     await until("the owners are migrated", WITHIN_MS, () => existsSync(`${path}/${MIGRATED}`));
