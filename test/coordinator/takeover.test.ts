@@ -65,6 +65,8 @@ describe("takeover", () => {
     for (const name of ["n1", "n2", "n3"]) await house.fileNode(name);
     const sessions: v1.ISessionRecord[] = [];
     for (let i = 1; i <= 8; i++) sessions.push(await house.session("n1", i));
+    // The bound counts from a heartbeat, and a follower rejects those that come before it has applied the registration.
+    await house.cluster.world.pass(LEASE_MS / 2);
     house.silence("n1");
     const at = house.cluster.world.clock.monotonicMs();
     await house.cluster.world.until(
