@@ -28,8 +28,17 @@ export function introductions(member: Member): Introductions {
 }
 
 /** Two clusters may have one name, taken from the same example. A member that has no state yet knows neither. */
-function stranger({ machine, config }: Member, peer: RaftId, word: PeerWord): HoldfastError | null {
+function stranger({ machine, config, position }: Member, peer: RaftId, word: PeerWord): HoldfastError | null {
   const { uid, clusterId, formerUids } = machine.cluster();
+  // A member of the former cluster may have that id only in its log. It names it at a later handshake, once it has applied that.
+  if (formerUids.length > 0 && !word.clusterUid && !word.empty && !membersOf(position.confState).has(peer))
+    return new HoldfastError(
+      ErrorCode.UNKNOWN_MEMBER,
+      `cluster ${clusterId} was recovered without member ${peer}`,
+      {
+        next: `stop member ${peer}, and move its data directory aside`,
+      },
+    );
   if (!uid || !word.clusterUid || word.clusterUid === uid) return null;
   // It comes from the cluster that this one was made of. One voice is enough: no other cluster can know that one's id.
   if (formerUids.includes(word.clusterUid))

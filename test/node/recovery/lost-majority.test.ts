@@ -63,10 +63,15 @@ describe("two of three members are lost under load", function () {
       assert.ok(!error && Number(revision) > Math.max(...responded.values()));
       const others = [1, 2, 3].filter((id) => id !== survivor);
       for (const id of others) await cluster.start(id);
-      await world.until("the others have ended", () =>
-        others.every((id) => cluster.member(id).fatal !== null),
-      );
-      for (const id of others) assert.match(cluster.member(id).fatal ?? "", /was recovered from a copy/);
+      await world.pass(2_000);
+      // Links that were rejected are dialled again.
+      cluster.network.heal();
+      // One that had not applied the cluster's id does not end, but stays out and says why.
+      const isShutOut = (id: number) =>
+        cluster.replica(id).state.cluster().uid
+          ? cluster.member(id).fatal?.includes("was recovered from a copy")
+          : cluster.replica(id).status().errors.join().includes(`was recovered without member ${id}`);
+      await world.until("the others are shut out", () => others.every(isShutOut));
       assert.deepEqual(alone.status().raft.config.voters, [survivor]);
     });
 });
