@@ -1,13 +1,6 @@
-import type { Bugs, Patch } from "../bug.js";
+import type { Bugs } from "../bug.js";
 
 const COORDINATOR = "coordinator/coordinator.js";
-
-/** No cluster has this feature, so the code for older versions runs. */
-const without = (feature: string): Patch => [
-  "state/versions.js",
-  "function supports(cluster, feature) {",
-  `function supports(cluster, feature) { if (feature === "${feature}") return false;`,
-];
 
 /** Known bugs that need a node which is ill but not dead, or clients that race on one file. */
 export const LEAN_BUGS = {
@@ -32,11 +25,19 @@ export const LEAN_BUGS = {
   inheritedAppendUndrained: {
     rule: "F10",
     breaks: "a node that inherits a parked append takes back a write that it has acknowledged",
-    patches: [without("parkedBarrierDrains")],
+    patches: [
+      ["state/steps/effects.js", 'tx.has("parkedBarrierDrains")', "false"],
+      ["state/steps/effects.js", "drainWriters(tx, call,", "drainWriters(tx, { ...call, isEffect: true },"],
+      [
+        "state/steps/write-barriers.js",
+        'isParked && tx.has("parkedBarrierDrains")',
+        "isParked && !call.isEffect",
+      ],
+    ],
   },
   appendPassesLock: {
     rule: "F2",
     breaks: "an append in flight changes a file under another client's exclusive lock",
-    patches: [without("locksOrderEffects")],
+    patches: [["state/steps/exclusion.js", '!tx.has("locksOrderEffects")', "true"]],
   },
 } as const satisfies Bugs;
