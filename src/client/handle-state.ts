@@ -82,8 +82,9 @@ export class HandleState implements CallHandle {
   reconnected(reply: v1.IOpenReply): void {
     this.id.volatile = reply.handle?.volatile ?? this.id.volatile ?? 0;
     const { lease } = reply;
-    if (lease && isLater(this.lease, lease))
-      this.lease = { ...this.lease, state: (this.lease?.state ?? 0) & (lease.state ?? 0) };
+    // A break that waits for its acknowledgement has the same epoch as the response, which has the state before it.
+    if (lease && this.lease && !isLater(lease, this.lease))
+      this.lease = { ...lease, state: (this.lease.state ?? 0) & (lease.state ?? 0) };
     else if (lease) this.lease = lease;
     if (this.status === "stale") this.status = "open";
   }

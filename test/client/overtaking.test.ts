@@ -5,8 +5,8 @@ import { failover, opened, start } from "./started.js";
 
 const lease = { key: new Uint8Array(16).fill(1), state: 1, version: 2 };
 
-/** A cluster that grants R with epoch 1, and sends its break first to the requests that `overtakes` names. */
-async function leasing(overtakes = "") {
+/** A cluster that grants R, and sends its break with epoch 2 first to the requests that `overtakes` names. */
+async function leasing(overtakes = "", epoch = 1) {
   const { world, cluster, session } = await start();
   const sendBreak = () =>
     cluster.nodes.get(cluster.owner)?.notify({ leaseBreak: { key: lease.key, breakTo: 0, epoch: 2 } });
@@ -18,7 +18,7 @@ async function leasing(overtakes = "") {
       open: {
         handle: { persistent: lease.key, volatile: 1 },
         kind: v1.HandleKind.PERSISTENT,
-        lease: { ...lease, epoch: 1 },
+        lease: { ...lease, epoch },
       },
     };
   };
@@ -31,13 +31,14 @@ describe("client: messages that overtake each other", () => {
     assert.equal((await open()).lease?.state, 0);
   });
 
-  it("keeps a break that came before the response to a reconnect", async () => {
-    const { world, cluster, session, open } = await leasing("reconnect");
-    const handle = await open();
-    failover(cluster, "n2", 100);
-    await world.settle(new Promise((resolve) => session.on("reconnected", resolve)));
-    assert.equal(handle.lease?.state, 0);
-  });
+  for (const epoch of [1, 2])
+    it(`keeps a break that came before the response to a reconnect with epoch ${epoch}`, async () => {
+      const { world, cluster, session, open } = await leasing("reconnect", epoch);
+      const handle = await open();
+      failover(cluster, "n2", 100);
+      await world.settle(new Promise((resolve) => session.on("reconnected", resolve)));
+      assert.equal(handle.lease?.state, 0);
+    });
 
   it("tells a new lease from an earlier one with the same key", async () => {
     const { world, sendBreak, open } = await leasing();
