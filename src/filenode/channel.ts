@@ -155,8 +155,10 @@ export class Channel implements SessionChannel {
   }
 
   // With a session it checks that session: a client that hears "alive" from a node which has lost it would
-  // never reconnect, and the session would expire with all its handles and locks.
+  // never reconnect, and the session would expire with all its handles and locks. Nor may it hear only that the
+  // lease is missing, which it waits out: a node whose log disk hangs never gets another.
   private ping(): Reply {
+    if (this.owned?.gone) throw hasLeft(this.owned);
     if (this.owned === null) checkTakesSessions(this.core);
     else this.core.admit(this.owned);
     return { done: {} };
@@ -227,8 +229,7 @@ export class Channel implements SessionChannel {
       throw new HoldfastError(ErrorCode.UNAUTHENTICATED, "no session on this connection yet", {
         next: "send attach first",
       });
-    if (session.gone)
-      throw new HoldfastError(ErrorCode.NOT_OWNER, `session ${session.id} has left this node`);
+    if (session.gone) throw hasLeft(session);
     if (!session.channels.has(this))
       throw new HoldfastError(
         ErrorCode.CANCELLED,
@@ -329,4 +330,8 @@ export class Channel implements SessionChannel {
     detail.node ??= this.core.node;
     return detail;
   }
+}
+
+function hasLeft({ id }: OwnedSession): HoldfastError {
+  return new HoldfastError(ErrorCode.NOT_OWNER, `session ${id} has left this node`);
 }

@@ -62,6 +62,12 @@ export const situations: Record<keyof typeof REGRESSION_BUGS, () => Promise<void
     await ends(alice.must({ lock }, { request: alice.requestId() }));
   },
 
+  async pingHidesLostSession() {
+    const { n1, alice } = await stage();
+    n1.lease.giveUp();
+    assert.equal((await alice.ask({ ping: {} })).error?.code, ErrorCode.NOT_OWNER);
+  },
+
   async takeoverNotRetried() {
     const { world, n1, n2, alice, trouble, ends } = await stage();
     trouble.storage = (operation) => (operation === "makeDirectory" ? new Promise(() => {}) : undefined);

@@ -65,4 +65,9 @@ export const REGRESSION_BUGS = {
       ],
     ],
   },
+  pingHidesLostSession: {
+    rule: "node leases",
+    breaks: "a node that has given its sessions up lets their clients wait for its next lease",
+    patches: [["filenode/channel.js", "if (this.owned?.gone)", "if (false)"]],
+  },
 } as const satisfies Bugs;
