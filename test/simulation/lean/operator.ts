@@ -68,7 +68,9 @@ export function rebalance(world: LeanWorld, sessionIds: readonly number[]): void
 
 /** Moves one session away from a node by force, if it has any. Resolves when the session has left. */
 export async function forceTransfer(world: LeanWorld, from: LeanNode): Promise<void> {
-  const [session] = world.leader()?.state.sessionsOf(from.name) ?? [];
+  const session = [...(world.leader()?.state.sessionsOf(from.name) ?? [])].find(
+    ({ replacedBy }) => !replacedBy,
+  );
   if (session === undefined) return;
   const { id, epoch } = session;
   const request = {
@@ -81,7 +83,7 @@ export async function forceTransfer(world: LeanWorld, from: LeanNode): Promise<v
   note(world.sim, `operator: forces session ${id} away from ${from.name}`);
   await askUntil(
     world,
-    ({ state }) => state.session(id)?.epoch !== epoch,
+    ({ state }) => state.session(id)?.epoch !== epoch || Boolean(state.session(id)?.replacedBy),
     async (leader) => world.nodes.find(({ replica }) => replica === leader)?.transfers?.begin(request),
   );
   world.sim.tally.situation("session left an ill node after a forced transfer");

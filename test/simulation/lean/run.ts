@@ -68,7 +68,10 @@ class LeanRun {
       clients.burst(name, spreadUs);
       if (world.outages.count < faultsAtOnceMax) {
         const forUs = prng.below(prng.pick([1, 2, 4]) * SECOND_US);
-        prng.pick(faults)(world, await this.victim(spreadUs, forUs), forUs, prng);
+        const owner = await this.aim(spreadUs, forUs);
+        // A death makes another node inherit the call.
+        const fault = owner && prng.chance(0.4) ? FAULTS.kill : prng.pick(faults);
+        fault(world, owner ?? prng.pick(world.nodes), forUs, prng);
         await world.pause(prng.exponential(10 * spreadUs));
         clients.burst(name, spreadUs);
       }
@@ -78,8 +81,8 @@ class LeanRun {
     }
   }
 
-  /** Waits for a moment within a burst. Half of the time that is when a call is parked, and the victim is its node. */
-  private async victim(spreadUs: number, forUs: number): Promise<LeanNode> {
+  /** Waits for a moment within a burst. Half of the time that is when a call is parked, and then it returns the node of that call. */
+  private async aim(spreadUs: number, forUs: number): Promise<LeanNode | undefined> {
     const { world, clients, prng } = this;
     if (prng.chance(0.5)) await world.pause(prng.exponential(2 * spreadUs));
     else
@@ -88,7 +91,7 @@ class LeanRun {
         const owner = clients.pauseParked(forUs + prng.below(4 * SECOND_US));
         if (owner) return owner;
       }
-    return prng.pick(world.nodes);
+    return undefined;
   }
 
   /** Liveness mode: a majority, the core, is made well. All other faults last, and the clients have to go on all the same. */
