@@ -17,38 +17,38 @@ function peerOf({ nodes }: LeanWorld, node: LeanNode, prng: Prng): LeanNode {
 }
 
 export const FAULTS = {
-  oneDirection(world, node, forUs, prng) {
+  oneDirection: (world, node, forUs, prng) => {
     const peer = peerOf(world, node, prng);
     if (prng.chance(0.5)) cut(world, node, peer, forUs);
     else cut(world, peer, node, forUs);
   },
-  bothDirections(world, node, forUs, prng) {
+  bothDirections: (world, node, forUs, prng) => {
     const peer = peerOf(world, node, prng);
     cut(world, node, peer, forUs);
     cut(world, peer, node, forUs);
   },
-  slowDisk({ outages }, node, forUs, prng) {
+  slowDisk: ({ outages }, node, forUs, prng) => {
     node.disk.faults = { ...SOUND_KV, syncMeanUs: prng.pick([50_000, 400_000]) };
     outages.begin("log disk slow", [node], forUs, () => (node.disk.faults = SOUND_KV));
   },
-  hungDisk({ outages }, node, forUs) {
+  hungDisk: ({ outages }, node, forUs) => {
     node.disk.hang(true);
     outages.begin("log disk hung", [node], forUs, () => node.disk.hang(false));
   },
-  slowMount({ outages, fences }, node, forUs) {
+  slowMount: ({ outages, fences }, node, forUs) => {
     fences.delayUs.set(node, 40_000);
     outages.begin("mount slow", [node], forUs, () => fences.delayUs.delete(node));
   },
-  pause({ outages }, node, forUs) {
+  pause: ({ outages }, node, forUs) => {
     node.pause(true);
     outages.begin("process paused", [node], forUs, () => node.pause(false));
   },
-  kill({ outages }, node, forUs, prng) {
+  kill: ({ outages }, node, forUs, prng) => {
     const isPowerLost = prng.chance(0.3);
     node.crash(isPowerLost);
     outages.begin(isPowerLost ? "power lost" : "process killed", [node], forUs, () => node.start());
   },
-  restart(world, node, forUs) {
+  restart: (world, node, forUs) => {
     const stopped = node.stop();
     world.follow(stopped);
     world.outages.begin("graceful stop", [node], forUs, () => world.follow(stopped.then(() => node.start())));
