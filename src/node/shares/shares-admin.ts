@@ -134,6 +134,7 @@ class SharesAdmin {
   ): Promise<void> {
     const before = this.all.find(({ name, path }) => name === share?.name && path === share.path);
     const movesMark =
+      this.parts.config.roles.includes("file-node") &&
       share &&
       before &&
       protectionOf(before) !== protectionOf(share) &&

@@ -1,4 +1,7 @@
 import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import type { handleUnaryCall } from "@grpc/grpc-js";
 import { checkConfig } from "../../../src/node/config.js";
 import { Rights } from "../../../src/node/rights.js";
@@ -10,10 +13,13 @@ describe("a change of a share while members of an older release run", () => {
   const member = { name: "n1", raftId: 1, grpc: "127.0.0.1:7401", http: "127.0.0.1:7501" };
 
   let proposed = "";
+  let path = "";
+  beforeEach(() => (path = mkdtempSync(join(tmpdir(), "holdfast-share-"))));
+  afterEach(() => rmSync(path, { recursive: true }));
 
   /** The error of `shares set`; empty if the change was proposed. */
   function set(version: number, inFile: object, settings: object, action = "set"): Promise<string> {
-    const shares = [{ name: "plans", path: ".", ...inFile }];
+    const shares = [{ name: "plans", path, ...inFile }];
     const config = checkConfig(
       { name: "n1", data: "data", cluster: { id: "c", members: [member] }, shares },
       "/",
