@@ -35,7 +35,7 @@ import { settingsOf } from "./share-settings.js";
 
 /** What the calls about shares stand on. */
 export interface SharesAdminParts {
-  readonly config: Pick<NodeConfig, "name" | "shareRoots" | "domain" | "fence">;
+  readonly config: Pick<NodeConfig, "roles" | "name" | "shareRoots" | "domain" | "fence">;
   readonly replica: Pick<Replica, "state" | "propose" | "readBarrier">;
   readonly rights: Pick<Rights, "catalog" | "sharesInFile" | "accountCheck" | "exportWarnings" | "warnings">;
   readonly clock: Clock;
