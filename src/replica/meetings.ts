@@ -30,6 +30,7 @@ export function introductions(member: Member): Introductions {
 /** Two clusters may have one name, taken from the same example. A member that has no state yet knows neither. */
 function stranger({ machine, config, position }: Member, peer: RaftId, word: PeerWord): HoldfastError | null {
   const { uid, clusterId, formerUids } = machine.cluster();
+  if (!uid) return null;
   // A member of the former cluster may have that id only in its log. It names it at a later handshake, once it has applied that.
   if (formerUids.length > 0 && !word.clusterUid && !word.empty && !membersOf(position.confState).has(peer))
     return new HoldfastError(
@@ -39,7 +40,7 @@ function stranger({ machine, config, position }: Member, peer: RaftId, word: Pee
         next: `stop member ${peer}, and move its data directory aside`,
       },
     );
-  if (!uid || !word.clusterUid || word.clusterUid === uid) return null;
+  if (!word.clusterUid || word.clusterUid === uid) return null;
   // It comes from the cluster that this one was made of. One voice is enough: no other cluster can know that one's id.
   if (formerUids.includes(word.clusterUid))
     return new HoldfastError(

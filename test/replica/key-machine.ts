@@ -13,7 +13,7 @@ export function keyMachine(): StateMachine & { readonly applied: number } {
   const keys = new Map<string, v1.IResumeKeyRecord>();
   const members = new Map<number, v1.IMemberRecord>();
   const nodes = new Map<string, v1.INodeRecord>();
-  let cluster: v1.IClusterRecord = { clusterId: "", clusterTimeMs: 0, formerUids: [] };
+  let cluster: v1.IClusterRecord = { clusterId: "", clusterTimeMs: 0 };
   let applied = 0;
   const dirty = new Map<string, Uint8Array | null>();
   const touch = (key: string, value: Uint8Array | null): void => void dirty.set(key, value);
