@@ -4,7 +4,7 @@ import { COORDINATOR_BUGS } from "./bugs/coordinator.js";
 import { FENCE_BUGS } from "./bugs/fences.js";
 import { FILENODE_BUGS } from "./bugs/filenode.js";
 import { LATE_MEMBER_BUGS } from "./bugs/late-member.js";
-import { LEAN_BUGS } from "./bugs/lean.js";
+import { LEAN_APPEND_BUGS, LEAN_BUGS } from "./bugs/lean.js";
 import { POSIX_BUGS } from "./bugs/posix.js";
 import { RAFT_BUGS } from "./bugs/raft.js";
 import { RECLAIM_BUGS } from "./bugs/reclaims.js";
@@ -36,6 +36,7 @@ export type Finder =
   | "replays"
   | "fences"
   | "lean"
+  | "leanAppends"
   | "damagedRocksdb"
   | "rocksdbScenes";
 
@@ -46,6 +47,7 @@ export type BugName =
   | keyof typeof FENCE_BUGS
   | keyof typeof FILENODE_BUGS
   | keyof typeof LATE_MEMBER_BUGS
+  | keyof typeof LEAN_APPEND_BUGS
   | keyof typeof LEAN_BUGS
   | keyof typeof LEGACY_STATE_BUGS
   | keyof typeof POSIX_BUGS
@@ -77,6 +79,7 @@ export const BUGS: readonly KnownBug[] = [
   ...known(COORDINATOR_BUGS, "cluster"),
   ...known(FENCE_BUGS, "fences"),
   ...known(LEAN_BUGS, "lean"),
+  ...known(LEAN_APPEND_BUGS, "leanAppends"),
   ...known(REPLICA_BUGS, "cluster"),
   ...known(STORAGE_BUGS, "damaged"),
   ...known(ROCKSDB_BUGS, "damagedRocksdb", "rocksdbScenes"),

@@ -126,6 +126,7 @@ export const HUNTS = {
   replays: { name: "replays", run: runReplayScenes },
   fences: fenceWorld,
   lean: leanWorld,
+  leanAppends: { name: "lean appends", run: (seed: number) => runLean(seed, null, true) },
   damagedRocksdb: damaged(rocksdbWorld),
   rocksdbScenes: { ...sceneWorld, run: (seed: number) => runCluster(seed, null, true, false, "rocksdb") },
 };

@@ -22,6 +22,15 @@ export const LEAN_BUGS = {
     breaks: "a write at a node that has not heard of a lease yet never breaks it",
     patches: [["state/steps/opening.js", '!tx.has("leaseBarriers")', "true"]],
   },
+  appendPassesLock: {
+    rule: "F2",
+    breaks: "an append in flight changes a file under another client's exclusive lock",
+    patches: [["state/steps/exclusion.js", '!tx.has("locksOrderEffects")', "true"]],
+  },
+} as const satisfies Bugs;
+
+/** The ordinary mix of steps and faults reaches these too rarely. */
+export const LEAN_APPEND_BUGS = {
   inheritedAppendUndrained: {
     rule: "F10",
     breaks: "a node that inherits a parked append takes back a write that it has acknowledged",
@@ -34,10 +43,5 @@ export const LEAN_BUGS = {
         "isParked && !call.isEffect",
       ],
     ],
-  },
-  appendPassesLock: {
-    rule: "F2",
-    breaks: "an append in flight changes a file under another client's exclusive lock",
-    patches: [["state/steps/exclusion.js", '!tx.has("locksOrderEffects")', "true"]],
   },
 } as const satisfies Bugs;

@@ -42,8 +42,9 @@ export class Clients {
   constructor(
     private readonly world: LeanWorld,
     private readonly prng: Prng,
+    onlyAppends: boolean,
   ) {
-    this.journalRoles = prng.pick(JOURNAL_ROLES);
+    this.journalRoles = onlyAppends ? JOURNAL_ROLES[1] : prng.pick(JOURNAL_ROLES);
     this.files = [new Counter(world, prng), new Journal(world, prng), new Notice(world, prng)];
   }
 

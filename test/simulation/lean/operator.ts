@@ -84,7 +84,12 @@ export async function forceTransfer(world: LeanWorld, from: LeanNode): Promise<v
   await askUntil(
     world,
     ({ state }) => state.session(id)?.epoch !== epoch || Boolean(state.session(id)?.replacedBy),
-    async (leader) => world.nodes.find(({ replica }) => replica === leader)?.transfers?.begin(request),
+    async (leader) => {
+      // A transfer fails if its target goes down. Only then is another one begun.
+      const begun = [...leader.state.operations()].find((each) => each.id === request.operationId);
+      if (begun?.error.endsWith("is not up")) request.operationId += "-again";
+      await world.nodes.find(({ replica }) => replica === leader)?.transfers?.begin({ ...request });
+    },
   );
   world.sim.tally.situation("session left an ill node after a forced transfer");
 }

@@ -34,6 +34,7 @@ class LeanRun {
     private readonly world: LeanWorld,
     private readonly clients: Clients,
     private readonly prng: Prng,
+    private readonly onlyAppends: boolean,
   ) {}
 
   private get members(): LeanNode[] {
@@ -60,7 +61,8 @@ class LeanRun {
   private async passingFaults(): Promise<void> {
     const { world, clients, prng } = this;
     const faults = prng.shuffle<Fault>(Object.values(FAULTS)).slice(0, prng.between(1, 5));
-    const files = [prng.pick(clients.files), prng.pick(clients.files)];
+    const [, journal] = clients.files;
+    const files = this.onlyAppends ? [journal] : [prng.pick(clients.files), prng.pick(clients.files)];
     const faultsAtOnceMax = prng.pick([1, 2, 4]);
     for (let i = 0; i < ROUNDS; i++) {
       const spreadUs = world.settings.shareMeanUs * prng.pick([1, 4]) + 2_000;
@@ -70,7 +72,7 @@ class LeanRun {
         const forUs = prng.below(prng.pick([1, 2, 4]) * SECOND_US);
         const owner = await this.aim(spreadUs, forUs);
         // A death makes another node inherit the call.
-        const fault = owner && prng.chance(0.4) ? FAULTS.kill : prng.pick(faults);
+        const fault = owner && (this.onlyAppends || prng.chance(0.4)) ? FAULTS.kill : prng.pick(faults);
         fault(world, owner ?? prng.pick(world.nodes), forUs, prng);
         await world.pause(prng.exponential(10 * spreadUs));
         clients.burst(name, spreadUs);
@@ -84,7 +86,7 @@ class LeanRun {
   /** Waits for a moment within a burst. Half of the time that is when a call is parked, and then it returns the node of that call. */
   private async aim(spreadUs: number, forUs: number): Promise<LeanNode | undefined> {
     const { world, clients, prng } = this;
-    if (prng.chance(0.5)) await world.pause(prng.exponential(2 * spreadUs));
+    if (!this.onlyAppends && prng.chance(0.5)) await world.pause(prng.exponential(2 * spreadUs));
     else
       for (let waitedUs = 0; waitedUs < 3 * spreadUs; waitedUs += AIM_US) {
         await world.pause(AIM_US);
@@ -156,19 +158,25 @@ class LeanRun {
   }
 }
 
-/** Runs one seed of the lean world. Never rejects. */
+/**
+ * Runs one seed of the lean world. Never rejects. With `onlyAppends`, the first phase has only appends and writes, and
+ * kills the node of a parked one whenever it can.
+ */
 export async function runLean(
   seed: number,
   sink: ((line: string) => void) | null = null,
+  onlyAppends = false,
 ): Promise<RunReport> {
   const sim = new Simulation(seed);
   sim.trace.sink = sink;
   const world = new LeanWorld(sim);
-  const clients = new Clients(world, sim.seeds.stream("clients"));
-  const failure = await world.run(new LeanRun(world, clients, sim.seeds.stream("faults")).play()).then(
-    () => null,
-    (error: unknown) => failureOf(error, world),
-  );
+  const clients = new Clients(world, sim.seeds.stream("clients"), onlyAppends);
+  const failure = await world
+    .run(new LeanRun(world, clients, sim.seeds.stream("faults"), onlyAppends).play())
+    .then(
+      () => null,
+      (error: unknown) => failureOf(error, world),
+    );
   return {
     world: "lean",
     seed,
