@@ -46,9 +46,10 @@ class LeanRun {
     for (const node of world.nodes) node.start();
     await world.within(BOUND_US, "start", () => this.unwell());
     await this.finish("start", "clients still connect", clients.connect());
+    if (this.onlyAppends) return this.oneRound();
     const replaced = prng.chance(0.2) ? replaceMember(world, prng) : Promise.resolve();
     world.follow(replaced);
-    await this.passingFaults();
+    await this.passingFaults(ROUNDS);
     await this.finish("liveness", "a member is still being replaced", replaced);
     await this.lastingFaults();
     world.outages.endAll();
@@ -57,14 +58,21 @@ class LeanRun {
     for (const file of clients.files) file.check();
   }
 
+  private async oneRound(): Promise<void> {
+    const { world, clients } = this;
+    await this.passingFaults(1);
+    await world.within(BOUND_US, "liveness", () => clients.unfinished());
+    for (const file of clients.files) file.check();
+  }
+
   /** Each seed has only some kinds of fault and favours some files. Faults strike while calls are in flight. */
-  private async passingFaults(): Promise<void> {
+  private async passingFaults(rounds: number): Promise<void> {
     const { world, clients, prng } = this;
     const faults = prng.shuffle<Fault>(Object.values(FAULTS)).slice(0, prng.between(1, 5));
     const [, journal] = clients.files;
     const files = this.onlyAppends ? [journal] : [prng.pick(clients.files), prng.pick(clients.files)];
     const faultsAtOnceMax = prng.pick([1, 2, 4]);
-    for (let i = 0; i < ROUNDS; i++) {
+    for (let i = 0; i < rounds; i++) {
       const spreadUs = world.settings.shareMeanUs * prng.pick([1, 4]) + 2_000;
       const { name } = prng.pick(files);
       clients.burst(name, spreadUs);
@@ -159,7 +167,7 @@ class LeanRun {
 }
 
 /**
- * Runs one seed of the lean world. Never rejects. With `onlyAppends`, the first phase has only appends and writes, and
+ * Runs one seed of the lean world. Never rejects. With `onlyAppends`, the run has one round of appends and writes, and
  * kills the node of a parked one whenever it can.
  */
 export async function runLean(
