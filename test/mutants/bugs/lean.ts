@@ -25,7 +25,13 @@ export const LEAN_BUGS = {
   appendPassesLock: {
     rule: "F2",
     breaks: "an append in flight changes a file under another client's exclusive lock",
-    patches: [["state/steps/exclusion.js", '!tx.has("locksOrderEffects")', "true"]],
+    patches: [
+      [
+        "state/versions.js",
+        "function supports(cluster, feature) {",
+        'function supports(cluster, feature) { if (feature === "locksOrderEffects") return false;',
+      ],
+    ],
   },
 } as const satisfies Bugs;
 
