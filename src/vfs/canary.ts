@@ -54,6 +54,8 @@ export class Canary {
   private timer: Timer | null = null;
   private stopped = false;
   private count = 0;
+  /** The number of the first write that `retest` waits for, and of the latest that has succeeded. */
+  private readonly writes = { awaited: 0, succeeded: 0 };
 
   constructor(
     private readonly runtime: Runtime,
@@ -72,6 +74,19 @@ export class Canary {
   stop(): void {
     this.stopped = true;
     this.timer?.cancel();
+  }
+
+  /** Earlier writes say nothing any more: a fence may have evicted the mount since. */
+  retest(): void {
+    this.writes.awaited = this.count + 1;
+    if (this.timer === null || this.stopped) return;
+    this.timer.cancel();
+    void this.round();
+  }
+
+  /** No write that began after the latest `retest` has succeeded. */
+  get isUntested(): boolean {
+    return this.writes.succeeded < this.writes.awaited;
   }
 
   /** A test write takes several turns of the event loop. The time for which that was late is not the storage's. */
@@ -106,13 +121,16 @@ export class Canary {
     const { clock } = this.runtime;
     const { asked } = this;
     const beganMs = clock.monotonicMs();
+    this.timer = null;
     try {
       if (
+        this.isUntested ||
         beganMs - this.respondedMs >= UNUSED_EVERY_MS ||
         beganMs - asked.lastMs <= ASKED_MS ||
         this.inUse()
       ) {
         await testWrite(this.vfs, this.node, ++this.count);
+        this.writes.succeeded = this.count;
         this.respondedMs = clock.monotonicMs();
         const isTimely = beganMs >= asked.firstMs && this.respondedMs - beganMs <= LATE_MS_MAX;
         asked.timely = isTimely ? asked.timely + 1 : 0;

@@ -249,6 +249,23 @@ describe("the keeper of the node lease", () => {
     monitor.stop();
   });
 
+  it("gets no lease for a new incarnation on a mount that fails, although no other node does better", async () => {
+    let isEvicted = false;
+    const { coordinators, monitor, pass } = await setup(() => {
+      if (isEvicted) throw new Error("ESHUTDOWN");
+    });
+    for (const name of coordinators.names) coordinators.stalled.add(name);
+    isEvicted = true;
+    monitor.revoked();
+    assert.equal(monitor.withheld, "a share does not answer", "before the first test write has failed");
+    await pass(3_000);
+    assert.ok(monitor.leftMs() <= 0);
+    isEvicted = false;
+    await pass(1_000);
+    assert.ok(monitor.leftMs() > 0);
+    monitor.stop();
+  });
+
   it("has no lease from the moment at which it gives up an incarnation", async () => {
     const { monitor, pass } = await setup();
     const left: number[] = [];

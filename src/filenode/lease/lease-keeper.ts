@@ -157,10 +157,14 @@ export class LeaseKeeper implements NodeLease {
   /** Why no heartbeat is sent at present; empty when one is. For health checks. */
   get withheld(): string {
     if (this.unserved !== "") return this.unserved;
-    // An incarnation that has served goes on until another node does better, also after a gap in its lease.
+    return this.canaries.some((canary) => this.isUnfit(canary)) ? "a share does not answer" : "";
+  }
+
+  /** An incarnation that has served a share goes on until another node does better, also after a gap in its lease. */
+  private isUnfit(canary: Canary): boolean {
+    if (canary.isUntested && (this.renewing || canary.failure !== "")) return true;
     const goesOn = !this.stall?.isOwn && !this.renewing && Number.isFinite(this.leftMs());
-    if (!goesOn && this.canaries.some((canary) => !canary.healthy)) return "a share does not answer";
-    return "";
+    return !canary.healthy && !goesOn;
   }
 
   /** For an operator: each unresponsive share. */
@@ -209,6 +213,7 @@ export class LeaseKeeper implements NodeLease {
       await sleep(this.env.runtime.scheduler, RETRY_MS);
       await this.passFormerDisk();
     }
+    for (const canary of this.canaries) canary.retest();
     await this.loadMembers();
     await this.env.onRegistered();
   }
@@ -290,6 +295,7 @@ export class LeaseKeeper implements NodeLease {
   // version 12 nothing clears a minority's revocation, so a node that needs that grant has to register again too.
   private renew(): void {
     this.renewing = true;
+    for (const canary of this.canaries) canary.retest();
     this.env.runtime.log.warn(
       { incarnation: this.present },
       "this incarnation was revoked; registering again",
