@@ -60,8 +60,9 @@ describe("the directories below shareRoots", function () {
     await create("years/2027 Ü", true);
     assert.equal(modeOf("years/2027 Ü"), 0o700);
     assert.equal(modeOf("years"), modeOf("teams") & 0o755);
-    await create("teams/sales", true);
-    assert.equal(modeOf("teams/sales"), modeOf("teams"), "one that exists keeps its mode");
+    node.mkdir("teams/east");
+    await create("teams/east", true);
+    assert.equal(modeOf("teams/east"), modeOf("teams"), "one that exists keeps its mode");
     await until("the audit log has it", WITHIN_MS, () =>
       /"user":"chief".*"CreateDirectory".*"path":"years\/2027 Ü","acls":"true"/.test(
         readFileSync(join(node.directory, "audit"), "utf8"),
