@@ -5,7 +5,7 @@ import { text } from "node:stream/consumers";
 import { CEPH_MARK_DOWN_CAPS } from "../../src/fence/ceph-cli.js";
 import { packagePath } from "../../src/runtime/package-path.js";
 import { missingPrograms } from "../lab/needs.js";
-import { cephCluster, cephOutputs } from "../node/ceph-maps.js";
+import { cephCluster, cephOutputs } from "../fence/ceph-maps.js";
 
 const WITHIN_MS = 180_000;
 const PATH = "/run/bin:/usr/sbin:/usr/bin:/sbin:/bin";

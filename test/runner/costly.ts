@@ -1,5 +1,6 @@
 /** These need only Node, but take too long for `make test`. They run in the slow tier, in one process for each directory. */
 export const COSTLY: readonly string[] = [
+  "admin-server/looks",
   "checkers/log-oracle",
   "cli/import-nfs",
   "filenode/delegation",
@@ -9,13 +10,8 @@ export const COSTLY: readonly string[] = [
   "filenode/lock-growth",
   "filenode/many-handles",
   "filenode/mutants",
-  "filenode/shares/coherence-probe",
-  "filenode/shares/monitor",
   "filenode/write-barrier",
   "node/certificates",
-  "node/looks",
-  "node/tcp-transport",
-  "node/watchdog",
   "protocols/nfs/bad-input",
   "protocols/smb/client-growth",
   "protocols/smb/support",
@@ -23,6 +19,7 @@ export const COSTLY: readonly string[] = [
   "protocols/webdav/rejected",
   "protocols/webdav/storage-faults",
   "protocols/webdav/versions",
+  "rpc/tcp-transport",
   "runner/job",
   "state/growth",
   "state/lease-model",
@@ -42,5 +39,8 @@ export const COSTLY: readonly string[] = [
   "torture/mutants",
   "transport/names",
   "upgrade/releases",
+  "vfs/shares/coherence-probe",
+  "vfs/shares/monitor",
+  "watchdog/watchdog",
   "wire/reword",
 ];

@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { readdirSync } from "node:fs";
+import { join } from "node:path";
 import { root } from "./job.js";
 import { type Job, jobsOf, plan, problemsOf, select, soakingFiles, testFiles } from "./plan.js";
 
@@ -16,6 +18,12 @@ describe("the plan of the tests", () => {
     const files = testFiles(root);
     assert.ok(files.includes("runner/plan"));
     assert.deepEqual(problemsOf(plan(files), files), []);
+  });
+
+  it("has tests for each directory of src, in the directory of the same name", () => {
+    const tested = new Set(testFiles(root).map((file) => file.split("/")[0]));
+    const untested = readdirSync(join(root, "src")).filter((name) => name !== "gen" && !tested.has(name));
+    assert.deepEqual(untested, []);
   });
 
   it("is refused if a file is in no job, in two, or in the wrong tier", () => {

@@ -47,7 +47,7 @@ const MIXED_PROGRAMS = ["integration/mixed-programs", "integration/rolling-upgra
 export const MAY_SKIP = [...REFERENCES, ...MIXED_PROGRAMS];
 
 /** These try other owners and groups where the caller may. */
-const OWNERS = ["filenode/vfs/belongs", "filenode/vfs/kept"];
+const OWNERS = ["vfs/belongs", "vfs/kept"];
 /** These make file systems on loop devices: one after the other. */
 const DISKS = ["integration/disk-fails", "integration/disk-full", "integration/hung-share"];
 const FULL_STORES = ["storage/rocks-full.slow", "storage/journal/journal-full.slow"];
@@ -141,7 +141,7 @@ function placeOf(file: string): Omit<Job, "files"> {
   if (tierOf(file) === "fast") {
     const fast = { area, tier: "fast", stage: "parallel" } as const;
     if (REFERENCES.includes(file)) return { ...fast, name: `${area}/references`, asCaller: true };
-    if (OWNERS.includes(file)) return { ...fast, name: "filenode/owners", asCaller: true };
+    if (OWNERS.includes(file)) return { ...fast, name: "vfs/owners", asCaller: true };
     return { ...fast, name: area, asCaller: false };
   }
   if (COSTLY.includes(file))
