@@ -52,7 +52,7 @@ export interface FileNodeOptions {
   readonly deferCommits?: boolean;
   /** How long a deferred command waits for another to share its entry. Default 0: it is sent at once. */
   readonly deferMs?: number;
-  /** After how many opens in a directory a session requests its delegation (semantics.md C9). Default: never. */
+  /** After how many opens in a directory a session requests its delegation (deferred-commits.md C9). Default: never. */
   readonly delegateAfter?: number;
   /** Share permissions; absent: all users may write. Read at each use. */
   readonly rights?: ((identity: Identity, share: string) => ShareRight) | undefined;
@@ -269,7 +269,7 @@ export class NodeCore {
       });
   }
 
-  /** The same check before a response is sent. */
+  /** The same check before a response is sent. It has its own name so that a planted bug can leave out this one alone. */
   admitReply(session: OwnedSession | null): void {
     this.admit(session);
   }

@@ -57,7 +57,7 @@ export const limits = {
   handlesMax: 2_000_000,
   /** Open files in the outcome of an EFFECT_HOLD. */
   heldFilesMax: 64,
-  /** Directories that are delegated to one session (semantics.md C9). */
+  /** Directories that are delegated to one session (deferred-commits.md C9). */
   delegationsPerSessionMax: 16,
   /** Volatile ids that a delegation reserves. Its owner returns it when they are used up. */
   delegationNumbers: 16_384,

@@ -58,7 +58,7 @@ function unlessLeaseLost(error: unknown): null {
 }
 
 /**
- * On a continuously available share a close promises that the handle's writes are on the storage (semantics.md C12). Resolves
+ * On a continuously available share a close promises that the handle's writes are on the storage (deferred-commits.md C12). Resolves
  * with the reason if they may not be. The handle's calls have ended.
  */
 export async function syncForClose(core: NodeCore, handle: OpenHandle): Promise<HoldfastError | null> {

@@ -1,4 +1,4 @@
-/** Changes of an open handle itself: its mode, and resiliency (semantics.md A2, C13). */
+/** Changes of an open handle itself: its mode, and resiliency (semantics.md A2, deferred-commits.md C13). */
 import { WRITES_DATA } from "../../access/table.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";

@@ -1,4 +1,4 @@
-/** Sets a file's last write time in the way of a write: through the descriptor, without an intent (semantics.md C11). */
+/** Sets a file's last write time in the way of a write: through the descriptor, without an intent (deferred-commits.md C11). */
 import type { FileAttributes } from "../../vfs/api.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";

@@ -1,7 +1,7 @@
 import type { VfsStat } from "../../vfs/api.js";
 import type { v1 } from "../../wire/index.js";
 
-/** A directory that is delegated to a session here (semantics.md C9). */
+/** A directory that is delegated to a session here (deferred-commits.md C9). */
 export interface Delegation {
   readonly id: number;
   /** Share and path. */
@@ -26,7 +26,7 @@ export interface DelegatedOpen {
   stat: VfsStat | null;
 }
 
-/** How a handle came back whose reclaim the log has not granted (semantics.md C14). */
+/** How a handle came back whose reclaim the log has not granted (deferred-commits.md C14). */
 export interface DelegatedReclaim {
   /** For a repeat of the call. */
   readonly request: v1.IRequestId | null;
@@ -36,9 +36,9 @@ export interface DelegatedReclaim {
 
 /** What the commit policy knows of a handle. Other directories call the methods; a house rule keeps them from the fields. */
 export class CommitState {
-  /** Its client takes a response before the outcome is committed (semantics.md C7). */
+  /** Its client takes a response before the outcome is committed (deferred-commits.md C7). */
   respondsEarly = false;
-  /** This node may defer its commands (semantics.md C8). It never becomes true again. */
+  /** This node may defer its commands (deferred-commits.md C8). It never becomes true again. */
   sole = false;
   /** Requests that may still change it in the state: those in flight, and those that failed. */
   inDoubt = 0;

@@ -1,4 +1,4 @@
-/** What a node does under a directory delegation, without waiting for the log (semantics.md C9). */
+/** What a node does under a directory delegation, without waiting for the log (deferred-commits.md C9). */
 import type { Vfs, VfsFile, VfsStat } from "../../vfs/api.js";
 import { checkSyncable } from "../../vfs/permissions.js";
 import { copyOf } from "../../wire/copy.js";

@@ -1,5 +1,5 @@
 /**
- * Whether a response waits for a commit: the table of semantics.md, C7 to C11 and C14. Handlers ask `modeOf`, and decide nothing of
+ * Whether a response waits for a commit: the table of deferred-commits.md, C7 to C11 and C14. Handlers ask `modeOf`, and decide nothing of
  * that themselves. A command that has no row here, such as a lock, is always awaited.
  */
 import { EFFECTS_DIRECTORY } from "../../vfs/paths.js";

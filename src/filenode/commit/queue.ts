@@ -25,7 +25,7 @@ const RETRY_MS = 50;
 export const LINGER_MS = 50;
 
 /**
- * The coordinator, for a node that responds to some requests before their last command is committed (semantics.md C7, C8).
+ * The coordinator, for a node that responds to some requests before their last command is committed (deferred-commits.md C7, C8).
  *
  * Such a command is sent with the node's next entry, or alone after `delayMs`, and again until the state has applied it.
  * Proposals may overtake each other. So every command of a session is preceded, in its own entry, by all deferred commands of
@@ -63,7 +63,7 @@ export class DeferredCommands implements CoordinatorClient {
     return settled;
   }
 
-  /** The same for a command under a delegation, for which no other client waits (semantics.md C9). */
+  /** The same for a command under a delegation, for which no other client waits (deferred-commits.md C9). */
   linger(sessionId: number, command: v1.ICommand, take?: Take): Promise<v1.ICommandResult> {
     const settled = this.add(sessionId, command, take, true);
     const unsent = this.of(sessionId).filter(({ isUnsent }) => isUnsent);

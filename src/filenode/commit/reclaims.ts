@@ -1,4 +1,4 @@
-/** Reclaims that a node decides under its session's delegation (semantics.md C14). */
+/** Reclaims that a node decides under its session's delegation (deferred-commits.md C14). */
 import { sequenceAge } from "../../wire/channel-sequence.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";

@@ -112,9 +112,9 @@ export class CaseIndex {
       effects: { share, directory },
     });
     if (error) throw HoldfastError.fromDetail(error);
-    // Their clients may have a response, while the event of the outcome is still to come (semantics.md C7).
+    // Their clients may have a response, while the event of the outcome is still to come (deferred-commits.md C7).
     for (const effect of effects ?? []) if (effect.early) this.changed(effect);
-    // The log may not have heard yet of a file that was created under the delegation (semantics.md C9).
+    // The log may not have heard yet of a file that was created under the delegation (deferred-commits.md C9).
     if (delegated && !stale) this.directories.delete(keyOf(share, directory));
     const variants = (await this.namesOf(vfs, share, directory)).get(folded(name)) ?? [];
     for (const variant of [...variants].sort()) {

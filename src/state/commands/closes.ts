@@ -165,7 +165,7 @@ function makeResilient(tx: Tx, handle: HandleRow, askedMs: number): void {
   watchDeadline(tx, handle);
 }
 
-/** What the outcome of an effect would have caused (semantics.md C11). A repeat does that again. */
+/** What the outcome of an effect would have caused (deferred-commits.md C11). A repeat does that again. */
 function noteModified(tx: Tx, command: Decoded<v1.IUseHandle>): v1.ICommandResult {
   const found = enterHandle(tx, command.fence, idOf(command.handleId), { whileFrozen: true });
   if (!("handle" in found)) return failed(found);
@@ -180,7 +180,7 @@ function noteModified(tx: Tx, command: Decoded<v1.IUseHandle>): v1.ICommandResul
   return {};
 }
 
-/** The response to a recall (semantics.md C8). */
+/** The response to a recall (deferred-commits.md C8). */
 function release(tx: Tx, command: Decoded<v1.IUseHandle>): v1.ICommandResult {
   const handle = tx.store.handles.byId.get(idOf(command.handleId));
   if (!handle?.isOpen) return {};

@@ -31,7 +31,7 @@ import { firstProblem, optionalGuidProblem, pathProblem, shareProblem } from "..
 import { openProblem } from "./opens.js";
 import { recordReclaims } from "./reclaims.js";
 
-/** Grants a directory that no other session has, and at which no call waits (semantics.md C9). A repeat gets the same delegation. */
+/** Grants a directory that no other session has, and at which no call waits (deferred-commits.md C9). A repeat gets the same delegation. */
 export function requestDelegation(tx: Tx, command: Decoded<v1.IRequestDelegation>): v1.ICommandResult {
   if (!tx.has("delegations"))
     return fail(ErrorCode.INVALID_ARGUMENT, "not every member of the cluster knows delegations yet");

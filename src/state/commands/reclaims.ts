@@ -1,5 +1,5 @@
 // A client that comes back reclaims its handles one by one. Under a delegation for reclaims the session's owner decides that by its
-// own copy of the state, and the log hears of many at once (semantics.md C14). Until then nothing is done through such a handle.
+// own copy of the state, and the log hears of many at once (deferred-commits.md C14). Until then nothing is done through such a handle.
 
 import type { Decoded } from "../../wire/decoded.js";
 import { ErrorCode } from "../../wire/errors.js";

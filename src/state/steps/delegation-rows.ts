@@ -62,7 +62,7 @@ export function recallDelegation(tx: Tx, session: SessionRow, delegation: v1.IDe
   );
 }
 
-/** In place of a share: the delegation is for reclaiming the handles of the session, and of those that it has replaced (semantics.md C14). */
+/** In place of a share: the delegation is for reclaiming the handles of the session, and of those that it has replaced (deferred-commits.md C14). */
 export const FOR_RECLAIMS = "";
 
 /** The session in which the client of this one has gone on; undefined: none that is still there. */

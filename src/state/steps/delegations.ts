@@ -8,7 +8,7 @@ import { recallDelegation } from "./delegation-rows.js";
 import { MOVES } from "./sole.js";
 import { moveIfWaiting } from "./takeover.js";
 
-// While a directory is delegated to a session, its owner opens and creates files there without waiting for the log (semantics.md C9).
+// While a directory is delegated to a session, its owner opens and creates files there without waiting for the log (deferred-commits.md C9).
 // So a call that could meet such a handle recalls the delegation first. The owner orders the calls of that session itself.
 
 /** Null: nothing has to be waited for. */

@@ -6,7 +6,7 @@ import { newNameOf } from "../rules/effect-conflict.js";
 import type { EffectRow } from "../tables/records.js";
 import type { Tx } from "../tx.js";
 
-// An early effect is one whose owner may respond as soon as it is performed, before the outcome is committed (semantics.md C7).
+// An early effect is one whose owner may respond as soon as it is performed, before the outcome is committed (deferred-commits.md C7).
 // The intent blocks its names until then, and resolving it can only complete it. So it is enough that the outcome has nothing
 // to tell another client, and that nothing comes between which the intent does not block.
 

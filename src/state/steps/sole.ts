@@ -14,7 +14,7 @@ import { byHandleId } from "./order.js";
 import { openStreams } from "./streams.js";
 
 // A sole handle is the only one on its file, and ends with its node. Its owner may acknowledge its close or a delete pending
-// before that is committed (semantics.md C8): a failover closes the handle and deletes nothing, committed or not. Any other call
+// before that is committed (deferred-commits.md C8): a failover closes the handle and deletes nothing, committed or not. Any other call
 // that depends on the handle recalls it first, and waits until the owner has committed what it has acknowledged.
 
 /** Whether a handle that is being granted, on an existing file or by creating one, is sole. */

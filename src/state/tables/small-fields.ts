@@ -119,7 +119,7 @@ export abstract class SmallFields extends Row {
     this.put("forgotten", forgotten ? 1 : 0);
   }
 
-  /** Its owner may have acknowledged its close (semantics.md C8). */
+  /** Its owner may have acknowledged its close (deferred-commits.md C8). */
   get sole(): boolean {
     return this.get("sole") !== 0;
   }

@@ -18,7 +18,7 @@ interface Held {
 
 /**
  * A client reclaims its handles shortly before they expire. At times its node dies in the middle. A handle
- * whose reclaim was acknowledged must work, or be there for its full timeout (semantics.md C14).
+ * whose reclaim was acknowledged must work, or be there for its full timeout (deferred-commits.md C14).
  */
 export async function massReclaim(stage: Stage): Promise<void> {
   const { world } = stage;

@@ -2,7 +2,7 @@ import { ErrorCode } from "../../wire/errors.js";
 import { directoryOf } from "../../wire/paths.js";
 import { type Entry, type Finish, grantsOf, type Rule, violated } from "./rule.js";
 
-/** No other session opens a file in a delegated directory, so what the owner has granted there can be recorded (semantics.md C9). */
+/** No other session opens a file in a delegated directory, so what the owner has granted there can be recorded (deferred-commits.md C9). */
 export class DelegationRule implements Rule {
   begin(entry: Entry): Finish {
     return (applied) => {
