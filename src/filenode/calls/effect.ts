@@ -48,6 +48,13 @@ export interface EffectRequest {
   readonly seenRevision?: number;
 }
 
+/** The fields of a request that name the file of a handle. */
+export function throughHandle(
+  handle: OpenHandle,
+): Pick<EffectRequest, "handle" | "share" | "path" | "fileId"> {
+  return { handle, share: handle.share, path: handle.path, fileId: handle.record.fileId ?? "" };
+}
+
 /**
  * Commits an effect's intent, performs it, commits its outcome and responds; a replay gets the cached
  * response (semantics.md C4). `prepare` builds the request, and runs again if names have changed since.

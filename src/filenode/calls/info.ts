@@ -14,7 +14,7 @@ import { modeOf } from "../commit/policy.js";
 import { deletePendingCommitted } from "../commit/sole.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, handleOf, needFeature, onHandle, position, type Reply, executeToEnd } from "./call.js";
-import { effectCall, untilNotOvertaken } from "./effect.js";
+import { effectCall, untilNotOvertaken, throughHandle } from "./effect.js";
 import { statOfHandle } from "./open-reply.js";
 import { needAccess } from "./handle-access.js";
 import { allocate, setSparse } from "./sparse.js";
@@ -280,10 +280,7 @@ async function setAttributes(
   return effectCall(core, call, async () => ({
     kind: v1.EffectKind.EFFECT_SET_ATTRIBUTES,
     isIdempotent: true,
-    handle,
-    share: handle.share,
-    path: handle.path,
-    fileId: handle.record.fileId ?? "",
+    ...throughHandle(handle),
     description: v1.SetInfoRequest.encode(allowed).finish(),
     labels: unchangedLabels(core, handle.share),
   }));

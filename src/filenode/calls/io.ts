@@ -9,7 +9,7 @@ import type { BarrierHold } from "../files/write-barrier.js";
 import type { OpenFile } from "../files/open-file.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, firstUse, handleOf, onHandle, position, type Reply, executeToEnd } from "./call.js";
-import { type EffectRequest, effectCall } from "./effect.js";
+import { type EffectRequest, effectCall, throughHandle } from "./effect.js";
 import { needAccess } from "./handle-access.js";
 import { blockAllWrites, withWriteBarrier, stillWanted, untilBarrierLifted } from "./barrier.js";
 import { access } from "../../wire/access.js";
@@ -242,10 +242,7 @@ async function appendEffect(
   return {
     kind: v1.EffectKind.EFFECT_APPEND,
     seenRevision,
-    handle,
-    share: handle.share,
-    path: handle.path,
-    fileId: handle.record.fileId ?? "",
+    ...throughHandle(handle),
     sizeBefore: size,
     offset: size,
     length: data.length,

@@ -11,7 +11,7 @@ import { sameEntry } from "../effects/same-entry.js";
 import { baseName, parentOf } from "../../vfs/paths.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, handleOf, needPosix, onHandle, type Reply } from "./call.js";
-import { type EffectRequest, effectCall } from "./effect.js";
+import { type EffectRequest, effectCall, throughHandle } from "./effect.js";
 import { closeOrphans, inWayOfName } from "./orphans.js";
 import { labelsOfNew } from "./posix-change.js";
 import { stagedFiles } from "./staged-files.js";
@@ -33,10 +33,7 @@ export function renameCall(core: NodeCore, call: Call, request: v1.IRenameReques
         await checkStillRemovable(core, call, handle, request.targetPath ?? "");
         return {
           kind: v1.EffectKind.EFFECT_RENAME,
-          handle,
-          share: handle.share,
-          path: handle.path,
-          fileId: handle.record.fileId ?? "",
+          ...throughHandle(handle),
           directory: handle.record.directory ?? false,
           seenRevision,
           ...(await newNameFor(core, call, handle, newName)),
@@ -90,10 +87,7 @@ export function linkCall(core: NodeCore, call: Call, request: v1.ILinkRequest): 
   return onHandle(core, call, handle, "link", () =>
     effectCall(core, call, async (seenRevision) => ({
       kind: v1.EffectKind.EFFECT_LINK,
-      handle,
-      share: handle.share,
-      path: handle.path,
-      fileId: handle.record.fileId ?? "",
+      ...throughHandle(handle),
       seenRevision,
       ...(await newNameFor(core, call, handle, newName)),
     })),

@@ -18,7 +18,7 @@ import { aclsIn, aclsOn, modesIn, permissionsOn } from "../authorize.js";
 import type { Resolved } from "../resolution.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, needFeature, type Reply } from "./call.js";
-import { effectCall } from "./effect.js";
+import { effectCall, throughHandle } from "./effect.js";
 import { fileOfStream } from "../../wire/paths.js";
 import { atPath } from "../files/locate.js";
 import { needAccess } from "./handle-access.js";
@@ -107,11 +107,8 @@ export async function setSecurity(
   return effectCall(core, call, async (seenRevision) => {
     return {
       kind: v1.EffectKind.EFFECT_SET_ATTRIBUTES,
-      handle,
-      share: handle.share,
-      path: handle.path,
+      ...throughHandle(handle),
       seenRevision,
-      fileId: handle.record.fileId ?? "",
       description: v1.SetInfoRequest.encode({ security: change }).finish(),
       descriptor: await atPath(core, handle, check),
     };

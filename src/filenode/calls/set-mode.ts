@@ -11,7 +11,7 @@ import type { ModePermissions } from "../modes.js";
 import type { Entry } from "../permissions.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, handleOf, type Reply } from "./call.js";
-import { effectCall } from "./effect.js";
+import { effectCall, throughHandle } from "./effect.js";
 import { encodedChange } from "./posix-change.js";
 
 /** `given` has only the parts that `security` changes. */
@@ -66,10 +66,7 @@ function setLabels(
 ): Promise<Reply> {
   return effectCall(core, call, async () => ({
     kind: v1.EffectKind.EFFECT_SET_ATTRIBUTES,
-    handle,
-    share: handle.share,
-    path: handle.path,
-    fileId: handle.record.fileId ?? "",
+    ...throughHandle(handle),
     description: v1.SetInfoRequest.encode(asked).finish(),
     posixAttributes: encodedChange(core, {}),
     labels: v1.PosixAttributes.encode({ mode: mode ?? null, uid: uid ?? null, gid: gid ?? null }).finish(),

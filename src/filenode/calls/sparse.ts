@@ -10,7 +10,7 @@ import type { NodeCore } from "../core.js";
 import { descriptor, pipeOf } from "../files/handles.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, handleOf, needFeature, needPosix, onHandle, position, type Reply } from "./call.js";
-import { effectCall } from "./effect.js";
+import { effectCall, throughHandle } from "./effect.js";
 import { asWrite } from "./io.js";
 import { locate } from "../files/locate.js";
 import type { Resolved } from "../resolution.js";
@@ -28,10 +28,7 @@ export async function setSparse(
   needFeature(core, "sparseFiles", "sparse files");
   return effectCall(core, call, async () => ({
     kind: v1.EffectKind.EFFECT_SET_ATTRIBUTES,
-    handle,
-    share: handle.share,
-    path: handle.path,
-    fileId: handle.record.fileId ?? "",
+    ...throughHandle(handle),
     attributes: Attribute.SPARSE_FILE,
     labels: unchangedLabels(core, handle.share),
     description: v1.SetInfoRequest.encode({ sparse }).finish(),
