@@ -1,4 +1,5 @@
 /** From where and how a share may be reached, for every user: its settings `networks`, `encrypt`, `hidden` and `nfs`. */
+import { BoundedMap } from "../runtime/bounded-map.js";
 import { NFS_SYS } from "../wire/caller.js";
 import { type ExportEntry, type Squash, withDefaults } from "../wire/export-entries.js";
 import { ipOf, Networks } from "../wire/networks.js";
@@ -38,7 +39,7 @@ const VERDICTS_MAX = 10_000;
 export class Exposure {
   readonly encrypt: boolean;
   private readonly networks: Networks | null;
-  private readonly verdicts = new Map<string, boolean>();
+  private readonly verdicts = new BoundedMap<string, boolean>(VERDICTS_MAX);
   private readonly exports: readonly {
     readonly from: Networks;
     readonly granted: NfsExport | null;
@@ -87,7 +88,6 @@ export class Exposure {
     if (networks === null) return true;
     const known = verdicts.get(address);
     if (known !== undefined) return known;
-    if (verdicts.size >= VERDICTS_MAX) verdicts.clear();
     const verdict = networks.includes(address);
     verdicts.set(address, verdict);
     return verdict;

@@ -1,4 +1,4 @@
-import { keepLast } from "../runtime/keep-last.js";
+import { BoundedMap } from "../runtime/bounded-map.js";
 import { parseSid, WellKnownSid } from "../wire/sid.js";
 import { type Identity, IMPLICIT_SIDS, localSid, PrincipalList, sidOfPrincipal } from "./identity.js";
 import { gidsAmong, groupKey, type Membership, plainName, type UserIds } from "./users/users-file.js";
@@ -70,7 +70,7 @@ interface Names {
 
 /** Local users, groups and certificates, with well-known SIDs and a domain's accounts behind the same lookups. */
 export class ClusterAccounts implements Accounts {
-  private readonly identities = new Map<string, Identity>();
+  private readonly identities = new BoundedMap<string, Identity>(IDENTITIES_MAX);
   private readonly administrators: PrincipalList;
   /** Both are built at their first use: only lookups pay for deriving every user's SID. */
   private memberships: Memberships | null = null;
@@ -98,7 +98,6 @@ export class ClusterAccounts implements Accounts {
       sids.push(WellKnownSid.BUILTIN_ADMINISTRATORS);
     const identity = { ...plain, sids: [...new Set(sids)], ...this.posixOf(principal, groups) };
     this.identities.set(principal, identity);
-    keepLast(this.identities, IDENTITIES_MAX);
     return identity;
   }
 

@@ -1,7 +1,7 @@
 import type { Clock, Scheduler } from "../runtime/api.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
-import { keepLast } from "../runtime/keep-last.js";
+import { BoundedMap } from "../runtime/bounded-map.js";
 
 /**
  * What became of a call whose caller had stopped waiting. `not-done`: it never reached the log and never will; the caller
@@ -19,7 +19,7 @@ const OUTCOMES_KEPT = 1_024;
 export class Outcomes {
   readonly #clock: Clock;
   readonly #scheduler: Scheduler;
-  readonly #known = new Map<string, Outcome>();
+  readonly #known = new BoundedMap<string, Outcome>(OUTCOMES_KEPT);
   readonly #open = new Map<string, ((outcome: Outcome) => void)[]>();
 
   constructor(world: { readonly clock: Clock; readonly scheduler: Scheduler }) {
@@ -37,7 +37,6 @@ export class Outcomes {
     const waiters = this.#open.get(requestId) ?? [];
     this.#open.delete(requestId);
     this.#known.set(requestId, outcome);
-    keepLast(this.#known, OUTCOMES_KEPT);
     for (const waiter of waiters) waiter(outcome);
   }
 

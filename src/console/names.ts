@@ -1,5 +1,5 @@
 import type { Session } from "../client/index.js";
-import { keepLast } from "../runtime/keep-last.js";
+import { BoundedMap } from "../runtime/bounded-map.js";
 import { realScheduler } from "../runtime/scheduler.js";
 import { within } from "../runtime/wait.js";
 import { parseSid } from "../wire/sid.js";
@@ -17,10 +17,10 @@ const sidOf = (account: string) => parseSid(account.replace(/^(sid|group):/, "")
 
 /** Names for SIDs, as the nodes know them. */
 export class Names {
-  private readonly known = new Map<
+  private readonly known = new BoundedMap<
     string,
     { name: string; readonly untilMs: number; lookup?: Promise<void> }
-  >();
+  >(KEPT_MAX);
 
   constructor(private readonly session: () => Promise<Pick<Session, "lookUpAccounts">>) {}
 
@@ -52,6 +52,5 @@ export class Names {
       .catch(() => undefined);
     const kept = { ...entry, lookup };
     this.known.set(sid, kept);
-    keepLast(this.known, KEPT_MAX);
   }
 }

@@ -12,7 +12,7 @@ import { applyChange, inherit, OPEN_TO_ALL, reinherit } from "../acl/inheritance
 import { decodeNtacl, encodeNtacl } from "../acl/ntacl.js";
 import { DirectoryRight, formatRights, mapGeneric, VISIBLE } from "../acl/rights.js";
 import { type Identity, isAdministrator } from "../auth/identity.js";
-import { keepLast } from "../runtime/keep-last.js";
+import { BoundedMap } from "../runtime/bounded-map.js";
 import type { Vfs, VfsStat } from "../vfs/api.js";
 import { ABSENT } from "../vfs/names.js";
 import { parentOf } from "../vfs/paths.js";
@@ -27,8 +27,7 @@ import type { Entry, Permissions } from "./permissions.js";
 const NOBODY: Descriptor = { control: 0, owner: null, group: null, dacl: [] };
 
 /** By their bytes, so an entry is never stale. Most files of a share have one of a few. */
-const decoded = new Map<string, Descriptor>();
-const DECODED_MAX = 256;
+const decoded = new BoundedMap<string, Descriptor>(256);
 const sidSets = new WeakMap<Identity["sids"], ReadonlySet<string>>();
 
 /** A stored descriptor; one that is corrupt grants nothing. The result is shared. */
@@ -36,7 +35,6 @@ export function storedDescriptor(value: Uint8Array): Descriptor {
   const key = Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString("latin1");
   const descriptor = decoded.get(key) ?? decodeOrDeny(value);
   decoded.set(key, descriptor);
-  keepLast(decoded, DECODED_MAX);
   return descriptor;
 }
 

@@ -1,6 +1,6 @@
 import type { BigIntStats } from "node:fs";
 import type { Clock } from "../runtime/api.js";
-import { keepLast } from "../runtime/keep-last.js";
+import { BoundedMap } from "../runtime/bounded-map.js";
 import { nsOf, settlesAt } from "./posix-stat.js";
 
 const ENTRIES_MAX = 8192;
@@ -19,7 +19,7 @@ interface Entry<T> extends Version {
  * made only if that ctime had settled before the read, so that any later change has to raise it.
  */
 export class AttributeCache<T> {
-  private readonly entries = new Map<string, Entry<T>>();
+  private readonly entries = new BoundedMap<string, Entry<T>>(ENTRIES_MAX);
 
   constructor(private readonly clock: Clock) {}
 
@@ -46,8 +46,6 @@ export class AttributeCache<T> {
     const untilMs = this.clock.monotonicMs() + CACHED_MS_MAX;
     return (value) => {
       this.entries.set(path, { ino, birthtimeNs, ctimeNs, value, untilMs });
-      // A tenth at a time: a Map is slow to find its oldest entry after many were deleted.
-      if (this.entries.size > ENTRIES_MAX) keepLast(this.entries, 0.9 * ENTRIES_MAX);
     };
   }
 }

@@ -1,6 +1,6 @@
 import { createHmac } from "node:crypto";
 import type { Runtime } from "../../runtime/api.js";
-import { keepLast } from "../../runtime/keep-last.js";
+import { BoundedMap } from "../../runtime/bounded-map.js";
 import { Subscribers } from "../../runtime/subscribers.js";
 import { every } from "../../runtime/wait.js";
 import { HoldfastError } from "../../wire/errors.js";
@@ -32,10 +32,10 @@ export class Users {
   readonly guard: GuessGuard;
   readonly rejections: RejectionLog;
   private readonly key: Uint8Array;
-  private readonly cache = new Map<
+  private readonly cache = new BoundedMap<
     string,
     { readonly user: Promise<LoggedIn | null>; readonly until: number }
-  >();
+  >(CACHED_MAX);
   /** Stops polling the file. */
   readonly close: () => void;
   private hashing = 0;
@@ -137,7 +137,6 @@ export class Users {
     this.cache.set(key, { user, until: clock.monotonicMs() + CACHE_MS });
     const forget = () => this.cache.delete(key);
     user.then((found) => found ?? forget(), forget);
-    keepLast(this.cache, CACHED_MAX);
     return user;
   }
 

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import { BoundedMap } from "../../runtime/bounded-map.js";
 import type { Decoded } from "../../wire/decoded.js";
 import type { v1 } from "../../wire/index.js";
 import { type EventRow, keyOf, toRow, unreachable } from "../../admin/merge-events.js";
@@ -19,7 +20,7 @@ export interface Followed {
  * and followed again from where it was as soon as it is back.
  */
 export class Follower {
-  private readonly shown = new Set<string>();
+  private readonly shown = new BoundedMap<string, true>(SHOWN_MAX);
   private readonly resume = new Map<string, number>();
   private readonly stops: AbortController[] = [];
 
@@ -32,9 +33,7 @@ export class Follower {
   offer(row: EventRow): void {
     const key = keyOf(row);
     if (this.shown.has(key)) return;
-    this.shown.add(key);
-    const [oldest] = this.shown;
-    if (this.shown.size > SHOWN_MAX && oldest !== undefined) this.shown.delete(oldest);
+    this.shown.set(key, true);
     this.show(row);
   }
 

@@ -2,7 +2,6 @@
  * A user who may list a directory may read the attributes of its entries, whatever their ACLs say (MS-FSA 2.1.5.1.2.1), and SMB
  * needs a handle for that. The state never hears of such a handle, so it cannot keep a file from being renamed, replaced or deleted.
  */
-import { keepLast } from "../../runtime/keep-last.js";
 import { access } from "../../wire/access.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
@@ -41,7 +40,6 @@ export function openForAttributes(
   core.admitReply(session);
   const info = fileInfo(path, stat);
   session.attributeHandles.set(idKey(handleId), { share, info });
-  keepLast(session.attributeHandles, core.limits.attributeHandlesMax);
   const handle = { persistent: new Uint8Array(handleId), volatile: 1 };
   const [createAction, kind] = [v1.CreateAction.OPENED, v1.HandleKind.PLAIN];
   return { open: { handle, createAction, kind, info, grantedAccess: ATTRIBUTES, maximalAccess: rights } };

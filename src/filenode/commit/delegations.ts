@@ -1,6 +1,6 @@
 import type { Take } from "../../coordinator/api.js";
 import type { Runtime, Timer } from "../../runtime/api.js";
-import { keepLast } from "../../runtime/keep-last.js";
+import { BoundedMap } from "../../runtime/bounded-map.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { isSamePath } from "../../wire/folded.js";
 import type { v1 } from "../../wire/index.js";
@@ -37,7 +37,9 @@ class Delegate {
   /** By key, the one that was used least recently first. */
   readonly held = new Map<string, Delegation>();
   /** The opens in each of the latest directories. */
-  readonly opens = new Map<string, { readonly count: number; readonly last: string }>();
+  readonly opens = new BoundedMap<string, { readonly count: number; readonly last: string }>(
+    filenodeLimits.delegationsPerSessionMax,
+  );
   readonly requested = new Set<string>();
   /** Its opens and intents that wait for the log. */
   readonly logged = new Set<Name>();
@@ -52,13 +54,13 @@ const CONTENDED_KEPT = 1024;
 const FOR_RECLAIMS = "";
 
 /**
- * The directories that are delegated to this node's sessions (semantics.md C9): when they are requested and returned, and that no
+ * The directories that are delegated to this node's sessions (deferred-commits.md C9): when they are requested and returned, and that no
  * name is decided both here and in the log at the same time.
  */
 export class Delegations {
   private readonly delegates = new WeakMap<OwnedSession, Delegate>();
   /** Until when, on the monotonic clock, a directory is not requested. */
-  private readonly contended = new Map<string, number>();
+  private readonly contended = new BoundedMap<string, number>(CONTENDED_KEPT);
   /** By id, until their return is committed. */
   private readonly returning = new Set<number>();
 
@@ -87,7 +89,6 @@ export class Delegations {
     const before = delegate.opens.get(key);
     const count = (before?.count ?? 0) + (before?.last === path ? 0 : 1);
     delegate.opens.set(key, { count, last: path });
-    keepLast(delegate.opens, filenodeLimits.delegationsPerSessionMax);
     if ((isFile && delegate.held.size > 0) || count >= (this.core.options.delegateAfter ?? Infinity))
       this.request(session, delegate, share, parentOf(path));
     return undefined;
@@ -273,12 +274,10 @@ export class Delegations {
 
   private backOff(session: OwnedSession, of: string): void {
     const key = contentionKey(session, of);
-    this.contended.delete(key);
-    this.contended.set(
+    this.contended.renew(
       key,
       this.core.options.runtime.clock.monotonicMs() + filenodeLimits.delegationBackoffMs,
     );
-    keepLast(this.contended, CONTENDED_KEPT);
   }
 }
 

@@ -1,5 +1,4 @@
 import type { Take } from "../../coordinator/api.js";
-import { keepLast } from "../../runtime/keep-last.js";
 import { copyOf } from "../../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
@@ -16,8 +15,6 @@ import type { OwnedSession } from "../sessions/sessions.js";
 import type { EffectRuns, PendingOperations, Performed } from "./table.js";
 import { interceptVfs } from "../../vfs/intercept.js";
 import { modeOf } from "../commit/policy.js";
-
-const FINISHED_KEPT = 10_000;
 
 type Act = (vfs: Vfs, known: KnownWorkspaces, inPlace: boolean) => Promise<EffectOutcome>;
 
@@ -59,7 +56,7 @@ export async function perform(
 }
 
 /**
- * Like `perform`, but resolves with null as soon as an early effect has succeeded on the storage (semantics.md C7).
+ * Like `perform`, but resolves with null as soon as an early effect has succeeded on the storage (deferred-commits.md C7).
  * `acknowledge` then tells the node's tables what `take` would have.
  */
 export function performEarly(
@@ -330,8 +327,7 @@ function notRecorded(
 function noteFinished({ unfinished, finished }: EffectRuns, id: number): void {
   // An earlier attempt may have queued it for a retry. Resolving it again would roll back later changes.
   unfinished.delete(id);
-  finished.add(id);
-  keepLast(finished, FINISHED_KEPT);
+  finished.set(id, true);
 }
 
 // Leftovers are no reason to fail a call. The next sweep removes them, also those of an effect from before a new cluster version.

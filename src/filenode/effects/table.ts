@@ -1,16 +1,19 @@
 import type { Take } from "../../coordinator/api.js";
 import { BusyMap } from "../../runtime/busy-map.js";
+import { BoundedMap } from "../../runtime/bounded-map.js";
 import type { VfsStat } from "../../vfs/api.js";
 import type { HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { KnownWorkspaces } from "./workspace.js";
+
+const FINISHED_KEPT = 10_000;
 
 /** The effects that a node works on, by id. */
 export class EffectRuns {
   /** In flight: a call and an event for the same effect must not run it twice. */
   readonly running = new BusyMap<number, Run>();
   /** Those whose outcome this process has committed recently. */
-  readonly finished = new Set<number>();
+  readonly finished = new BoundedMap<number, true>(FINISHED_KEPT);
   /** Their progress is unknown, and they are still this node's: they are retried later. */
   readonly unfinished = new Map<number, v1.IEffectRecord>();
   /** Outcomes that may not be committed. */

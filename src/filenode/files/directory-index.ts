@@ -5,7 +5,7 @@
  * A rename moves the directory, and then looks for its entry. A node that makes an entry writes it, and then looks for the directory.
  * So one of the two sees the other. An entry is only a hint: the path that it gives is checked by a stat.
  */
-import { keepLast } from "../../runtime/keep-last.js";
+import { BoundedMap } from "../../runtime/bounded-map.js";
 import type { Vfs, VfsStat } from "../../vfs/api.js";
 import { makeSymlink, openDirectory, readLink } from "../../vfs/directory.js";
 import { ensureEffectsDirectory, removeIfThere, unless } from "../../vfs/names.js";
@@ -31,7 +31,7 @@ export interface Seen {
 
 /** Remembers what this node has put into the index of one share, or found there. */
 export class DirectoryIndex {
-  private readonly known = new Map<string, string>();
+  private readonly known = new BoundedMap<string, string>(limits.indexedDirectoriesKeptMax);
 
   /**
    * Gives entries to directories that have one parent, durably, unless the share cannot be written. Returns the paths of those that
@@ -54,7 +54,6 @@ export class DirectoryIndex {
       moved.delete(seen.path);
       this.known.set(seen.stat.fileId, stampOf(seen));
     }
-    keepLast(this.known, limits.indexedDirectoriesKeptMax);
     return moved;
   }
 

@@ -1,4 +1,5 @@
-import type { Runtime, Timer } from "../../runtime/api.js";
+import type { Runtime } from "../../runtime/api.js";
+import { IdleCache } from "../../runtime/idle-cache.js";
 import type { Vfs } from "../../vfs/api.js";
 import { SortedParts } from "../../vfs/sorted-parts.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
@@ -15,7 +16,6 @@ interface Listing {
   readonly id: number;
   readonly place: string;
   readonly names: SortedParts;
-  usedMs: number;
 }
 
 /**
@@ -23,24 +23,17 @@ interface Listing {
  * Nothing depends on them: at another node, or after a long pause, the directory is read again and listed from the same name on.
  */
 export class Listings {
-  private readonly byId = new Map<number, Listing>();
-  private names = 0;
-  private timer: Timer | null = null;
+  private readonly byId: IdleCache<number, Listing>;
 
-  constructor(private readonly runtime: Runtime) {}
+  constructor(private readonly runtime: Runtime) {
+    this.byId = new IdleCache(runtime, { sizeMax: NAMES_MAX, idleMs: IDLE_MS });
+  }
 
   /** The names of a directory under the number of an earlier response, or read now under a new one. */
   async open(id: number, vfs: Vfs, share: string, path: string, namesMax = Infinity): Promise<Listing> {
     const place = `${share}:${path}`;
-    const nowMs = this.runtime.clock.monotonicMs();
     const known = this.byId.get(id);
-    if (known?.place === place) {
-      // The last in order is the most recently used.
-      this.byId.delete(id);
-      this.byId.set(id, known);
-      known.usedMs = nowMs;
-      return known;
-    }
+    if (known?.place === place) return known;
     const names = new SortedParts();
     for await (const part of vfs.names(path)) {
       names.add(part);
@@ -49,35 +42,18 @@ export class Listings {
           errno: "EFBIG",
         });
     }
-    const listing = { id: this.newId(), place, names, usedMs: this.runtime.clock.monotonicMs() };
-    this.byId.set(listing.id, listing);
-    this.names += names.count;
-    for (const oldest of this.byId.values()) {
-      if (this.names <= NAMES_MAX || oldest === listing) break;
-      this.close(oldest.id);
-    }
-    this.arm();
+    const listing = { id: this.newId(), place, names };
+    this.byId.set(listing.id, listing, names.count);
     return listing;
   }
 
   /** It was listed to its end. */
   close(id: number): void {
-    this.names -= this.byId.get(id)?.names.count ?? 0;
     this.byId.delete(id);
   }
 
   // Random: a number from another node, or from before a restart, must not match here.
   private newId(): number {
     return 2 + Buffer.from(this.runtime.random.bytes(6)).readUIntBE(0, 6);
-  }
-
-  private arm(): void {
-    if (this.timer !== null || this.byId.size === 0) return;
-    this.timer = this.runtime.scheduler.after(IDLE_MS, () => {
-      this.timer = null;
-      const idleSinceMs = this.runtime.clock.monotonicMs() - IDLE_MS;
-      for (const listing of this.byId.values()) if (listing.usedMs <= idleSinceMs) this.close(listing.id);
-      this.arm();
-    });
   }
 }

@@ -1,5 +1,5 @@
 import type { LockCheck } from "../../coordinator/api.js";
-import { keepLast } from "../../runtime/keep-last.js";
+import { BoundedMap } from "../../runtime/bounded-map.js";
 import { Signal } from "../../runtime/signal.js";
 import { WriteBarrier } from "./write-barrier.js";
 import type { v1 } from "../../wire/index.js";
@@ -110,7 +110,7 @@ export class OpenFile<Handle = unknown> {
 export class OpenFiles<Handle = unknown> {
   private readonly files = new Map<string, OpenFile<Handle>>();
   /** Files no longer open that may have a write barrier which only this node knows of. */
-  private readonly doubtful = new Set<string>();
+  private readonly doubtful = new BoundedMap<string, true>(DOUBTFUL_MAX);
   /** Those that were opened while there was no lease of their directory: a write does not ask for one to be broken. */
   readonly unlisted = new Set<OpenFile<Handle>>();
 
@@ -135,8 +135,7 @@ export class OpenFiles<Handle = unknown> {
     this.files.delete(key);
     this.unlisted.delete(file);
     if (!file.barrier.inDoubt) return;
-    this.doubtful.add(key);
-    keepLast(this.doubtful, DOUBTFUL_MAX);
+    this.doubtful.set(key, true);
   }
 
   find(share: string, fileId: string): OpenFile<Handle> | undefined {

@@ -1,6 +1,6 @@
 import { type CoordinatorClient, EventKind } from "../../coordinator/api.js";
 import type { Runtime } from "../../runtime/api.js";
-import { keepLast } from "../../runtime/keep-last.js";
+import { BoundedMap } from "../../runtime/bounded-map.js";
 import { access } from "../../wire/access.js";
 import type { v1 } from "../../wire/index.js";
 import type { CachedReads, VfsFile } from "../../vfs/api.js";
@@ -40,7 +40,7 @@ const BARRIER_MS = 100;
  * Writers at this node count too: ceph-fuse may fill the pages of a growing file with misplaced bytes (see `readsWithinSize`).
  */
 export class PageCache {
-  private readonly files = new Map<string, Pages>();
+  private readonly files = new BoundedMap<string, Pages>(FILES_MAX);
   /** By descriptor. Null: it was read once. */
   private readonly readers = new WeakMap<CachedReads, Promise<Pages | null> | null>();
 
@@ -92,9 +92,7 @@ export class PageCache {
     const key = keyOf(of);
     // In the table before the query: no event gets lost in between.
     const pages = this.files.get(key) ?? { shared: false, version: "" };
-    this.files.delete(key);
-    this.files.set(key, pages);
-    keepLast(this.files, FILES_MAX);
+    this.files.renew(key, pages);
     if (pages.shared) return pages;
     const { error, handles, effects } = await this.query({ file: { share: of.share, path: of.fileId } });
     if (error || effects?.length) return null;

@@ -1,4 +1,5 @@
 import type { Clock } from "../../runtime/api.js";
+import { BoundedMap } from "../../runtime/bounded-map.js";
 import { ErrorCode } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 
@@ -28,7 +29,7 @@ const IN_THE_WAY: ReadonlySet<number> = new Set([
  * waiting; the log knows only of parked calls.
  */
 export class RejectedOpens {
-  private readonly latest = new Map<string, RejectedOpen>();
+  private readonly latest = new BoundedMap<string, RejectedOpen>(KEPT);
 
   constructor(private readonly clock: Clock) {}
 
@@ -39,7 +40,6 @@ export class RejectedOpens {
     const key = `${sessionId} ${share}:${path}`;
     const nowMs = this.clock.monotonicMs();
     const known = this.latest.get(key);
-    this.latest.delete(key);
     const entry = known ?? {
       sessionId,
       share: share ?? "",
@@ -51,9 +51,7 @@ export class RejectedOpens {
     };
     entry.times += 1;
     entry.lastMs = nowMs;
-    this.latest.set(key, entry);
-    const [oldest] = this.latest.keys();
-    if (this.latest.size > KEPT && oldest !== undefined) this.latest.delete(oldest);
+    this.latest.renew(key, entry);
   }
 
   /** It has the file now. */

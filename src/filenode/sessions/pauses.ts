@@ -1,6 +1,6 @@
 import type { CoordinatorClient } from "../../coordinator/api.js";
 import type { Runtime } from "../../runtime/api.js";
-import { keepLast } from "../../runtime/keep-last.js";
+import { BoundedMap } from "../../runtime/bounded-map.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 
@@ -56,7 +56,7 @@ export function microseconds(ms: number): number {
 export class Pauses {
   private readonly arrivals = new Map<number, Arrival>();
   /** When the latest takeovers were applied here, by the number of their record. */
-  private readonly takeovers = new Map<number, number>();
+  private readonly takeovers = new BoundedMap<number, number>(TAKEOVERS_KEPT);
   /** Requests in flight, of sessions that are being resumed or whose first response is awaited. */
   private readonly inFlight = new Map<number, number>();
   private gathered: v1.ISessionPause[] = [];
@@ -73,7 +73,6 @@ export class Pauses {
   takeover(failoverId: number): void {
     if (this.takeovers.has(failoverId)) return;
     this.takeovers.set(failoverId, this.env.runtime.clock.monotonicMs());
-    keepLast(this.takeovers, TAKEOVERS_KEPT);
   }
 
   /** A session came here, now or with a takeover that was applied before. */

@@ -1,5 +1,7 @@
 import type { Identity } from "../../auth/identity.js";
 import { Signal } from "../../runtime/signal.js";
+import { BoundedMap } from "../../runtime/bounded-map.js";
+import { filenodeLimits } from "../options.js";
 import { v1 } from "../../wire/index.js";
 import type { FileChannel, PeerInfo } from "../api.js";
 import type { Vfs, VfsFile, VfsStat } from "../../vfs/api.js";
@@ -121,7 +123,9 @@ export class OpenHandle {
 export class OwnedSession {
   readonly handles = new Map<string, OpenHandle>();
   /** See `calls/attribute-handle.ts`. */
-  readonly attributeHandles = new Map<string, { readonly share: string; readonly info: v1.IFileInfo }>();
+  readonly attributeHandles = new BoundedMap<string, { readonly share: string; readonly info: v1.IFileInfo }>(
+    filenodeLimits.attributeHandlesMax,
+  );
   /** Resolves when what was inherited is resolved: before that the session cannot be used (semantics.md C5). */
   ready: Promise<void> = Promise.resolve();
   /** Channels that serve it (semantics.md H 26), oldest first. Empty: its client is disconnected. */

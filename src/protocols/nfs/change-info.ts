@@ -5,7 +5,7 @@
  * Every change of a name passes the log, and a node has applied the intent of its own change before it responds. So the log tells
  * whether anybody else has changed the directory since the client was shown that attribute.
  */
-import { keepLast } from "../../runtime/keep-last.js";
+import { BoundedMap } from "../../runtime/bounded-map.js";
 import { limits } from "../../wire/limits.js";
 import type { NfsParts } from "./model.js";
 
@@ -47,7 +47,7 @@ interface Shown {
 
 /** The change attributes of directories that one client was shown last. */
 export class ShownDirectories {
-  private readonly shown = new Map<string, Shown>();
+  private readonly shown = new BoundedMap<string, Shown>(DIRECTORIES_MAX);
 
   constructor(private readonly parts: NfsParts) {}
 
@@ -91,9 +91,7 @@ export class ShownDirectories {
   }
 
   private remember(directory: Directory, shown: Shown): void {
-    this.shown.delete(keyOf(directory));
-    this.shown.set(keyOf(directory), shown);
-    keepLast(this.shown, DIRECTORIES_MAX);
+    this.shown.renew(keyOf(directory), shown);
   }
 }
 

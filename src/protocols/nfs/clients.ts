@@ -1,4 +1,4 @@
-import { keepLast } from "../../runtime/keep-last.js";
+import { BoundedMap } from "../../runtime/bounded-map.js";
 import { limits } from "../../wire/limits.js";
 import { sameBytes } from "../../wire/same-bytes.js";
 import type { Host } from "./account.js";
@@ -19,7 +19,7 @@ export class Clients {
   /** Those whose sessions are being resumed or opened. */
   private readonly arriving = new Map<string, Promise<unknown>>();
   /** The oldest first. A client whose proposal is gone begins again. */
-  private readonly unconfirmed = new Map<string, Proposal>();
+  private readonly unconfirmed = new BoundedMap<string, Proposal>(limits.nfsClientsMax);
 
   constructor(
     private readonly parts: NfsParts,
@@ -39,7 +39,6 @@ export class Clients {
     }
     if (own.length >= limits.nfsClientsPerAddressMax) this.unconfirmed.delete(own[0] as string);
     this.unconfirmed.set(keyOf(connection, clientId), { host, address, untilMs: nowMs + limits.nfsLeaseMs });
-    keepLast(this.unconfirmed, limits.nfsClientsMax);
   }
 
   /** False: there is no such proposal. */

@@ -1,4 +1,5 @@
-import type { Runtime, Timer } from "../../runtime/api.js";
+import type { Runtime } from "../../runtime/api.js";
+import { IdleCache } from "../../runtime/idle-cache.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { limits } from "../../wire/limits.js";
 import { digestOf } from "./ids.js";
@@ -61,7 +62,6 @@ interface Kept {
   readonly change: bigint;
   /** A program that removes files while it lists them must not have all names read for each page. */
   readonly rereadAfterMs: number;
-  usedMs: number;
 }
 
 /** Reads of one directory: one runs, and all requests that come meanwhile share the next. */
@@ -76,14 +76,18 @@ const READING_SHARE = 0.1;
 
 /** The listings that clients are in the middle of, so that a directory is read once for all pages of all clients of an account. */
 export class Listings {
-  /** The least recently used first. */
-  private readonly kept = new Map<string, Kept>();
+  private readonly kept: IdleCache<string, Kept>;
   private readonly reads = new Map<string, Reads>();
   /** By account: the ends of the reads that run. */
   private readonly running = new Map<string, Set<Promise<unknown>>>();
-  private timer: Timer | null = null;
 
-  constructor(private readonly runtime: Pick<Runtime, "clock" | "scheduler">) {}
+  constructor(private readonly runtime: Pick<Runtime, "clock" | "scheduler">) {
+    this.kept = new IdleCache(runtime, {
+      sizeMax: limits.nfsKeptNamesMax,
+      entriesMax: KEPT_MAX,
+      idleMs: limits.nfsListingIdleMs,
+    });
+  }
 
   /** The first page comes from a read that begins after the request, so it has all that was acknowledged before. */
   async of(directory: Directory, isStart: boolean): Promise<Listing> {
@@ -92,8 +96,6 @@ export class Listings {
     const nowMs = this.runtime.clock.monotonicMs();
     if (kept === undefined || (kept.change !== directory.change && nowMs >= kept.rereadAfterMs))
       return this.readNext(directory);
-    this.kept.delete(key);
-    this.kept.set(key, { ...kept, usedMs: nowMs });
     return kept.listing;
   }
 
@@ -138,29 +140,9 @@ export class Listings {
     const { clock } = this.runtime;
     const fromMs = clock.monotonicMs();
     const listing = await directory.read();
-    const usedMs = clock.monotonicMs();
-    const rereadAfterMs = fromMs + (usedMs - fromMs) / READING_SHARE;
-    this.forget(directory);
-    this.kept.set(keyOf(directory), { listing, change: directory.change, rereadAfterMs, usedMs });
-    this.trim();
+    const rereadAfterMs = fromMs + (clock.monotonicMs() - fromMs) / READING_SHARE;
+    this.kept.set(keyOf(directory), { listing, change: directory.change, rereadAfterMs }, listing.size);
     return listing;
-  }
-
-  private trim(): void {
-    const { clock, scheduler } = this.runtime;
-    const idleSinceMs = clock.monotonicMs() - limits.nfsListingIdleMs;
-    let names = [...this.kept.values()].reduce((sum, { listing }) => sum + listing.size, 0);
-    for (const [key, { listing, usedMs }] of this.kept) {
-      if (names <= limits.nfsKeptNamesMax && this.kept.size <= KEPT_MAX && usedMs > idleSinceMs) {
-        this.timer ??= scheduler.after(usedMs - idleSinceMs, () => {
-          this.timer = null;
-          this.trim();
-        });
-        return;
-      }
-      this.kept.delete(key);
-      names -= listing.size;
-    }
   }
 }
 

@@ -1,5 +1,5 @@
 import type { Entry } from "../../filenode/api.js";
-import { keepLast } from "../../runtime/keep-last.js";
+import { BoundedMap } from "../../runtime/bounded-map.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import type { ShareFile } from "./filehandles.js";
@@ -21,7 +21,7 @@ const ENTRIES_MAX = 4;
 
 /** The paths of the filehandles that this node has given out or was shown lately. */
 export class Paths {
-  private readonly hints = new Map<string, Hint>();
+  private readonly hints = new BoundedMap<string, Hint>(limits.nfsPathsMax);
 
   of(file: ShareFile): Hint | undefined {
     return this.hints.get(keyOf(file));
@@ -47,11 +47,8 @@ export class Paths {
     const isOther = ({ directoryId, name }: Entry) =>
       directoryId !== entry?.directoryId || name !== entry.name;
     const entries = entry === undefined ? known : [entry, ...known.filter(isOther)].slice(0, ENTRIES_MAX);
-    this.hints.delete(key);
-    this.hints.set(key, { path, entries, recorded: record && known.every(isOther) ? record() : recorded });
+    this.hints.renew(key, { path, entries, recorded: record && known.every(isOther) ? record() : recorded });
     if (file.info !== undefined) this.saw(file, file.info);
-    // A tenth at a time: a Map is slow to find its oldest entry after many were deleted.
-    if (this.hints.size > limits.nfsPathsMax) keepLast(this.hints, 0.9 * limits.nfsPathsMax);
   }
 }
 

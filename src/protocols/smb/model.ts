@@ -8,6 +8,7 @@ import type { RejectionLog } from "../../auth/users/rejection-log.js";
 import type { Users } from "../../auth/users/users.js";
 import type { FileNode } from "../../filenode/api.js";
 import type { Runtime } from "../../runtime/api.js";
+import { BoundedMap } from "../../runtime/bounded-map.js";
 import type { v1 } from "../../wire/index.js";
 import type { Caller } from "../caller.js";
 import type { Backpressure } from "./backpressure.js";
@@ -336,13 +337,11 @@ type LocalState = Pick<Open, "position" | "stickyWriteTime">;
 
 /** The unreplicated state of durable and persistent handles that wait for a reconnect. */
 export class DisconnectedOpens {
-  private readonly byHandle = new Map<string, LocalState>();
+  private readonly byHandle = new BoundedMap<string, LocalState>(DISCONNECTED_MAX);
 
   keep({ id, position, stickyWriteTime }: Open): void {
     if (position === 0n && stickyWriteTime === null) return;
     this.byHandle.set(persistentOf(id).toString("latin1"), { position, stickyWriteTime });
-    const [oldest] = this.byHandle.keys();
-    if (this.byHandle.size > DISCONNECTED_MAX && oldest !== undefined) this.byHandle.delete(oldest);
   }
 
   take(id: Buffer): LocalState | undefined {

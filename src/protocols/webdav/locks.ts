@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { keepLast } from "../../runtime/keep-last.js";
+import { BoundedMap } from "../../runtime/bounded-map.js";
 import { access } from "../../wire/access.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
@@ -67,7 +67,7 @@ export function lockOf(view: ClusterView, handle: v1.IHandleRecord): Lock | null
 }
 
 const NOTES_KEPT = 4_096;
-const notes = new Map<string, LockNote | null>();
+const notes = new BoundedMap<string, LockNote | null>(NOTES_KEPT);
 
 /** Each request looks at the locks near it several times, and an owner is XML. */
 function knownNote(blob: Buffer): LockNote | null {
@@ -76,7 +76,6 @@ function knownNote(blob: Buffer): LockNote | null {
   if (known !== undefined) return known;
   const note = parseNote(blob);
   notes.set(key, note);
-  keepLast(notes, NOTES_KEPT);
   return note;
 }
 
