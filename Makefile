@@ -5,7 +5,7 @@ BASE_PORT ?= 7401
 NODE ?= node
 STORAGE ?= local
 
-.PHONY: help up demo lab deb test test-slow test-soak build install lint format unit oracle sim mutants chaos figures bench bench-files bench-clients bench-webdav bench-failover bench-peers bench-scale bench-nfs-scale bench-stores explore record picture clean
+.PHONY: help up demo lab deb test test-slow test-soak build install lint format unit oracle sim mutants chaos figures bench bench-files bench-clients bench-webdav bench-failover bench-peers bench-scale bench-nfs-scale bench-stores explore release record picture clean
 
 .DEFAULT_GOAL := help
 
@@ -99,6 +99,9 @@ bench-nfs-scale: build ## measure a large directory, many opens and many locks o
 
 bench-stores: build ## measure the journal against RocksDB; ROUNDS=n DIR=directory
 	@ROUNDS="$(ROUNDS)" DIR="$(DIR)" $(NODE) dist/bench/stores.js
+
+release: build ## run the soak, measure the figures and record the fixtures, as root; goes on where it stopped; VERSION=X.Y.Z AGAIN=figures|fixtures
+	@$(NODE) dist/test/release/main.js "$(VERSION)" "$(AGAIN)"
 
 record: build ## record the logs and files that a release writes, for the upgrade tests; RELEASE=commit ONLY=files|logs
 	@$(NODE) dist/test/upgrade/recorder/main.js "$(RELEASE)" "$(ONLY)"

@@ -1,48 +1,14 @@
 /**
  * `make figures`: runs every benchmark that the manual has a table of, one at a time on an idle machine, and writes the tables there.
- * Tables of another build or machine are emptied first. ONLY=section,... repeats the benchmarks of those sections.
+ * Each names its build and machine. ONLY=section,... runs only the benchmarks of those sections.
  */
 import { spawnSync } from "node:child_process";
 import { cpus } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
+import { type Benchmark, BENCHMARKS } from "./benchmarks.js";
 import { PAGES, readSections, writeSection } from "./markdown.js";
 import { hasUncommittedChanges, machine, machineText } from "./report.js";
-
-interface Benchmark {
-  readonly sections: readonly string[];
-  /** Below dist/bench, with its arguments. */
-  readonly command: string;
-  readonly settings?: Record<string, string>;
-}
-
-const part = (command: string, only: string, sections = [only]): Benchmark => ({
-  sections,
-  command,
-  settings: { ONLY: only },
-});
-
-const BENCHMARKS: readonly Benchmark[] = [
-  part("peers/main.js", "files,nfs,failover", ["peers-files", "peers-nfs", "peers-failover"]),
-  { sections: ["peers-same-hosts"], command: "peers/main.js", settings: { ONLY: "same-hosts", KILLS: "1" } },
-  { sections: ["deployed"], command: "failover/deployed.js" },
-  { sections: ["addresses"], command: "virtual-ips.js" },
-  { sections: ["release"], command: "release.js" },
-  part("peers/main.js", "ceiling,reclaim", ["peers-ceiling", "peers-reclaim", "peers-mount"]),
-  part("clients.js", "cost", ["cost", "derived"]),
-  ...["smb", "windows", "kernel", "acls", "large", "folder", "listing"].map((only) =>
-    part("files/main.js", only),
-  ),
-  { sections: ["webdav"], command: "webdav/main.js" },
-  { sections: ["stores"], command: "stores.js" },
-  {
-    sections: ["failover"],
-    command: "failover/main.js",
-    settings: { ONLY: "owner,owner-leader,restart,move", KILLS: "8", MOVES: "30" },
-  },
-  { sections: ["operations"], command: "main.js --levels 1,64 --seconds 1.5 --warm 4 --no-unary" },
-  part("clients.js", "clients"),
-];
 
 const NOT_MEASURED = "Not measured.";
 /** Of all cores, over `IDLE_OVER_MS`. */
@@ -75,7 +41,7 @@ async function measure({ sections, command, settings }: Benchmark): Promise<void
   const { PATH, HOME, TMPDIR } = process.env;
   spawnSync(process.execPath, [fileURLToPath(new URL(file, import.meta.url)), ...args], {
     stdio: "inherit",
-    env: { PATH, HOME, TMPDIR, ...settings, HOLDFAST_FIGURES: "1" },
+    env: { PATH, HOME, TMPDIR, ...settings, HOLDFAST_FIGURES: machineText(machine()) },
   });
   console.log(`== ${sections.join(", ")}: ${Math.round((performance.now() - began) / 1_000)} s`);
 }
@@ -88,16 +54,11 @@ if (process.getuid?.() !== 0) refuse("The labs need root. Run sudo make figures.
 if (hasUncommittedChanges())
   refuse("The product has uncommitted changes. Commit them: the figures name their build.");
 
-const build = machineText(machine());
-if (readSections().get("build")?.replaceAll("\n", " ") !== build.replaceAll("\n", " ")) {
-  for (const section of all) writeSection(section, NOT_MEASURED);
-  writeSection("build", build);
-}
 for (const benchmark of BENCHMARKS)
   if (benchmark.sections.some((section) => asked.includes(section))) await measure(benchmark);
 spawnSync(process.execPath, ["scripts/wrap-prose.mjs", ...PAGES], { stdio: "inherit" });
 
-const missing = all.filter((section) => readSections().get(section) === NOT_MEASURED);
+const missing = asked.filter((section) => readSections().get(section) === NOT_MEASURED);
 if (missing.length > 0) {
   console.error(
     `Some tables are not measured. See why above, and run: make figures ONLY=${missing.join(",")}`,

@@ -39,9 +39,10 @@ export function figure(value: number, unit = ""): string {
   return unit === "" ? text : `${text} ${unit}`;
 }
 
-/** Prints a section, whose paragraphs are lists of lines. Under `make figures` it also goes into its page. */
+/** Prints a section, whose paragraphs are lists of lines. Under `make figures` it also goes into its page, above its build and machine. */
 export function publish(name: string, paragraphs: readonly (readonly string[])[]): void {
   const text = paragraphs.map((lines) => lines.join("\n")).join("\n\n");
   console.log(`\n${text}\n`);
-  if (process.env["HOLDFAST_FIGURES"] === "1") writeSection(name, text);
+  const origin = process.env["HOLDFAST_FIGURES"];
+  if (origin) writeSection(name, `${text}\n\n${origin}`);
 }

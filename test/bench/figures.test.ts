@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { BENCHMARKS } from "../../bench/benchmarks.js";
 import { readSections } from "../../bench/markdown.js";
 import { root } from "../package/npm.js";
 
@@ -14,10 +15,13 @@ describe("the figures of the manual", () => {
   const sections = readSections(root);
   const tables = [...sections.values()].flatMap(tablesOf);
 
-  it("name their build, and fill every section", () => {
-    assert.match(sections.get("build") ?? "", /^Build (\d+\.\d+\.\d+\+)?[0-9a-f]{8}\. /);
-    const empty = [...sections].filter(([, text]) => tablesOf(text).length === 0).map(([name]) => name);
-    assert.deepEqual(empty, ["build"]);
+  it("each have a table, and name their build", () => {
+    for (const [name, text] of sections)
+      assert.match(text, /^\|[^]*^Build \d+\.\d+\.\d+\+[0-9a-f]{8}\. /m, name);
+  });
+
+  it("are those that make figures measures", () => {
+    assert.deepEqual([...sections.keys()].sort(), BENCHMARKS.flatMap((each) => each.sections).sort());
   });
 
   it("give each ratio with its range", () => {

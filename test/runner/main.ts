@@ -1,8 +1,10 @@
 /**
  * `make test` (argument "fast"), `make test-slow` ("slow") and `make test-soak` ("soak"). ONLY selects areas. The last line
- * is "N passed, N failed", and the exit code says the same.
+ * is "N passed, N failed", and the exit code says the same. `make release` adds the file of its progress as a second argument.
  */
 import { join } from "node:path";
+import { build } from "../../src/runtime/version.js";
+import { Progress } from "../release/progress.js";
 import { newSeed, seedOr } from "../soak.js";
 import { shareBuilds } from "./builds.js";
 import { type Result, root, runJob, tally } from "./job.js";
@@ -33,6 +35,7 @@ const tier = process.argv[2] === "slow" || process.argv[2] === "soak" ? process.
 const strict = process.env["CI"] === "true";
 const only = process.env["ONLY"] ?? "";
 const minutes = tier === "soak" && process.env["MINUTES"] ? Number(process.env["MINUTES"]) : null;
+const progress = process.argv[3] ? new Progress(process.argv[3]) : null;
 const files = testFiles(root);
 const all = plan(files);
 const results: Result[] = [];
@@ -42,6 +45,9 @@ const runs: { readonly job: Job; readonly began: number; readonly ended: number 
 let interrupted = false;
 
 const secondsSince = (ms: number) => `${((performance.now() - ms) / 1000).toFixed(1)} s`;
+
+/** A slow file and a soak file can give their jobs the same name. */
+const stepOf = (job: Job) => `job ${job.files[0] ?? job.name}`;
 
 function reject(why: string): never {
   console.error(why);
@@ -59,9 +65,10 @@ async function chosenJobs(): Promise<Job[]> {
       return select(searchJobs(all, seededFiles(root, files), WORLDS), only);
     }
     if (tier !== "soak") return select(jobsOf(tier, all, []), only);
-    return select(jobsOf(tier, all, soakingFiles(root, files)), only).map((job) =>
-      withSeed(job, seedOr(newSeed())),
-    );
+    return select(jobsOf(tier, all, soakingFiles(root, files)), only).flatMap((job) => {
+      const last = progress?.attempts()[stepOf(job)];
+      return last?.passed ? [] : [withSeed(job, Number(last?.input ?? seedOr(newSeed())))];
+    });
   } catch (error) {
     if (error instanceof UnknownArea) reject(error.message);
     throw error;
@@ -75,6 +82,7 @@ async function run(job: Job, slot: Slot): Promise<void> {
   const result = await runJob(job, { ...slot, strict });
   const { name, env } = job;
   results.push(result);
+  progress?.record(stepOf(job), { build, passed: result.failed.length === 0, input: env?.["SEED"] });
   runs.push({ job, began, ended: performance.now() });
   const failures = result.failed.map((title) => `FAILED ${name}: ${title}`);
   if (failures.length > 0) failures.push(`Repeat it: ${commandOf(job)}`);
@@ -140,13 +148,15 @@ console.log(`\nThe ${tier} tier took ${secondsSince(began)}${interrupted ? ", an
 if (minutes === null) {
   printTimes();
   printLeftOut(jobs);
-  if (only === "" && !interrupted) recordDurations();
+  if (only === "" && progress === null && !interrupted) recordDurations();
 } else
   console.log(
     `${new Set(runs.map(({ job }) => job.name)).size} of ${jobs.length} jobs got new seeds, in ${runs.length} runs.`,
   );
 for (const line of summary) console.log(line);
 console.log(`\n${tally(results)}`);
+const hadPassed = progress !== null && jobs.length === 0;
 const isGreen =
-  results.every(({ failed }) => failed.length === 0) && results.some(({ passed }) => passed > 0);
+  results.every(({ failed }) => failed.length === 0) &&
+  (hadPassed || results.some(({ passed }) => passed > 0));
 process.exitCode = isGreen && !interrupted ? 0 : 1;

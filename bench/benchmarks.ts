@@ -1,0 +1,37 @@
+/** The benchmarks that the manual has tables of. */
+
+export interface Benchmark {
+  readonly sections: readonly string[];
+  /** Below dist/bench, with its arguments. */
+  readonly command: string;
+  readonly settings?: Record<string, string>;
+}
+
+const part = (command: string, only: string, sections = [only]): Benchmark => ({
+  sections,
+  command,
+  settings: { ONLY: only },
+});
+
+/** What the README quotes, the comparison with the release before, and the sizing. */
+export const OF_EACH_RELEASE: readonly Benchmark[] = [
+  part("peers/main.js", "files,nfs,failover", ["peers-files", "peers-nfs", "peers-failover"]),
+  { sections: ["peers-same-hosts"], command: "peers/main.js", settings: { ONLY: "same-hosts", KILLS: "1" } },
+  part("peers/main.js", "reclaim", ["peers-reclaim", "peers-mount"]),
+  { sections: ["release"], command: "release.js" },
+  { sections: ["addresses"], command: "virtual-ips.js" },
+  part("clients.js", "cost", ["cost", "derived"]),
+  part("clients.js", "clients"),
+];
+
+export const BENCHMARKS: readonly Benchmark[] = [
+  ...OF_EACH_RELEASE,
+  { sections: ["deployed"], command: "failover/deployed.js" },
+  part("files/main.js", "smb"),
+  {
+    sections: ["failover"],
+    command: "failover/main.js",
+    settings: { ONLY: "owner,owner-leader,restart,move", KILLS: "8", MOVES: "30" },
+  },
+  { sections: ["operations"], command: "main.js --levels 1,64 --seconds 1.5 --warm 4 --no-unary" },
+];
