@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { BUGS } from "./all.js";
 
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
-const ORACLE = join(ROOT, process.env["HOLDFAST_ORACLE_DIR"] || "../shared/oracle/etcd-raft");
+const ORACLE = resolve(ROOT, process.env["HOLDFAST_ORACLE_DIR"] || "../shared/oracle/etcd-raft");
 const COUNTS: Readonly<Record<string, number>> = { two: 2, three: 3 };
 const LESSONS = 45;
 

@@ -41,8 +41,8 @@ const SLOW = /\.slow$|^(integration|package|simulation|explore|filenode\/crash|p
 const HOSTS = /^(shared-storage|kernel|lab)\//;
 const NEEDS_ROOT = /\.root\.(slow|soak)$|^(shared-storage|kernel|lab|chaos|protocols\/moving-address)\//;
 
-/** These compare with files outside the checkout, or with its git history, and may skip where there are none. */
-const REFERENCES = ["oracle/oracle", "mutants/lessons-table", "torture/source-cases"];
+/** These compare with etcd's test files, or with the git history, and may skip where there are none. */
+const REFERENCES = ["oracle/oracle", "mutants/lessons-table"];
 const MIXED_PROGRAMS = ["integration/mixed-programs", "integration/rolling-upgrade"];
 export const MAY_SKIP = [...REFERENCES, ...MIXED_PROGRAMS];
 
