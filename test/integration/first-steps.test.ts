@@ -73,7 +73,11 @@ describe("the first steps after holdfast up", function () {
     const end = ended(holder);
     try {
       const first = await heldBesides(handles, "");
-      const [, from = ""] = /(n\d) .* moved /.exec(await must(transfer)) ?? assert.fail("nothing has moved");
+      const { code, stdout, stderr } = await ended(start(transfer));
+      assert.equal(code, 0, stderr);
+      const [, from = ""] = /(n\d) .* moved /.exec(stdout) ?? assert.fail("nothing has moved");
+      const [note] = /^note: .*, and /m.exec(README) ?? assert.fail("the README has no note");
+      assert.ok(stderr.includes(note.replace("n2", from)), stderr);
       const second = await heldBesides(handles, from);
       await must(kill.replace("n3", second.owner));
       const third = await heldBesides(handlesAgain, second.owner);
