@@ -102,40 +102,26 @@ function sharedOptionTable(entries) {
   );
 }
 
-/** The commands on which a global option has an effect. A command's name stands for all its subcommands. */
-function affectedBy(option) {
-  return commands.flatMap((entry) => {
-    const affected = runnable(entry).filter(({ globals }) => globals.includes(option));
-    return (affected.length === runnable(entry).length ? [entry] : affected).map(shortName);
-  });
-}
-
-/** Leaves out what only repeats the command's name, and a subcommand's examples that only fill in its usage line. */
+/** Leaves out the examples, and what only repeats the command's name. */
 function section(entry) {
   const all = runnable(entry);
   const usageOf = ({ usage }) => usage.replace(" [options]", "");
   const item = (each) => `- \`${usageOf(each)}\`: ${text([`${each.does}.`, ...each.notes].join(" "))}`;
   const hasSubcommands = entry.below.length > 0;
-  const examples = [
-    ...entry.examples.filter((line) => line !== entry.name),
-    ...entry.below.flatMap((each) => each.examples.filter((line) => line.includes(" -"))),
-  ];
   const blocks = [`## ${entry.name}`, `${text(entry.does)}.`];
   if (hasSubcommands) blocks.push(entry.below.map(item).join("\n"));
   else if (usageOf(entry) !== entry.name) blocks.push(`Usage: \`${usageOf(entry)}\``);
   if (all.some(({ options }) => options.length > 0))
     blocks.push(hasSubcommands ? sharedOptionTable(all) : optionTable(entry.options));
   blocks.push(...entry.notes.map(text));
-  if (examples.length > 0) blocks.push(["```sh", ...examples, "```"].join("\n"));
   return blocks;
 }
 
 function markdown() {
   const link = (entry) => `[${shortName(entry)}](#${pageName(entry)})`;
-  const globals = [...new Set(commands.flatMap(runnable).flatMap((each) => each.globals))];
   const blocks = [
     "# Commands",
-    "`holdfast COMMAND --help` prints the same, with more examples. This page is made from the program: `scripts/command-reference.mjs`.",
+    "`holdfast COMMAND --help` adds examples, and the global options that have an effect. This page is made from the program: `scripts/command-reference.mjs`.",
     table(
       ["group", "commands"],
       [...groups, ["Other programs", [WATCHDOG]]].map(([group, all]) => [group, all.map(link).join(", ")]),
@@ -144,10 +130,6 @@ function markdown() {
     "## Global options",
     text(GLOBALS),
     optionTable(optionsOf(program)),
-    table(
-      ["option", "has an effect on"],
-      globals.map((option) => [text(option), affectedBy(option).join(", ")]),
-    ),
     "## Exit codes",
     table(["code", "meaning"], exitCodes()),
     ...[...commands, WATCHDOG].flatMap(section),
