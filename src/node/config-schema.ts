@@ -133,11 +133,15 @@ export const configSchema = z.strictObject({
     .describe(
       "The virtual IP that keepalived moves, or [a list of them](virtual-ips.md), the same on every node. The node reports which its host holds, and the console shows the first in mount commands.",
     ),
+  clientAddress: z
+    .ipv4("an IPv4 address, without a prefix length")
+    .optional()
+    .describe("The host's address in [the clients' network](virtual-ips.md#two-networks), if that is another one."),
   balanceVirtualIps: z
     .boolean()
     .optional()
     .describe(
-      "Balances several virtual IPs once they have been spread unevenly for two minutes, as after a host's return. Each move pauses clients. If unset, only `holdfast addresses balance` does.",
+      "Balances several virtual IPs once they have been spread unevenly for two minutes, as after a host's return. Each move pauses clients. `holdfast init` turns it on.",
     ),
   console: consoleSchema
     .optional()

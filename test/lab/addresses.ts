@@ -12,6 +12,9 @@ export const MORE_STORAGE = { storage2: "10.77.0.21", storage3: "10.77.0.22" } a
 export const VIRTUAL_IP = "10.77.0.10";
 /** For a lab with several. */
 export const VIRTUAL_IPS = [10, 11, 12, 13, 14, 15].map((last) => `10.77.0.${last}`);
+/** In a lab with two networks, the counterpart of an address in that of the clients. */
+export const forClients = (address: string): string => address.replace("10.77.", "10.78.");
+export const CLIENT_VIRTUAL_IPS = VIRTUAL_IPS.map(forClients);
 /** Resolves to the virtual IP on every host. */
 export const CLUSTER_NAME = "holdfast";
 export const PORTS = { grpc: 7401, http: 7501, smb: 445, dav: 8080 } as const;

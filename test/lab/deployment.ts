@@ -4,7 +4,7 @@ import { parseDocument } from "yaml";
 import type { ClientTls } from "../../src/client/options.js";
 import { buildDeb } from "../package/deb.js";
 import { until } from "../until.js";
-import { ADDRESSES, MORE_STORAGE, NODE_NAMES } from "./addresses.js";
+import { ADDRESSES, CLIENT_VIRTUAL_IPS, forClients, MORE_STORAGE, NODE_NAMES } from "./addresses.js";
 import { BareHosts, must, shell } from "./bare-hosts.js";
 import { cephStorage, type ObjectStore } from "./ceph.js";
 import { createVolume, joinPool, startPool, untilPoolIsWhole } from "./gluster.js";
@@ -13,7 +13,7 @@ import { hasVirtualIp } from "./keepalived.js";
 import { PASSWORD } from "./lab.js";
 import { commandsOf } from "./manual.js";
 import { joinNetwork } from "./namespaces.js";
-import { Network } from "./network.js";
+import { Network, type NetworkOptions } from "./network.js";
 import { installNewestCeph } from "./newest-ceph.js";
 import { outputOf, WITHIN_MS } from "./processes.js";
 import type { Servers } from "./storage.js";
@@ -21,7 +21,7 @@ import type { Servers } from "./storage.js";
 export const MOUNT = "/srv/holdfast";
 const STORAGE_HOSTS = Object.entries({ storage: ADDRESSES.storage, ...MORE_STORAGE });
 
-export interface DeploymentOptions {
+export interface DeploymentOptions extends NetworkOptions {
   readonly storage: "ceph" | "gluster";
   /** The storage's servers run on the nodes' hosts. */
   readonly isColocated?: boolean;
@@ -50,7 +50,7 @@ export class Deployment {
 
   /** The storage runs, and the program is installed. Nothing is mounted. */
   static async create(options: DeploymentOptions): Promise<Deployment> {
-    const network = await Network.create();
+    const network = await Network.create(options);
     try {
       const deb = await buildDeb(network.directory);
       const bare = new BareHosts(network, join(network.directory, "prefix"));
@@ -124,7 +124,12 @@ export class Deployment {
 
   /** Step 2. */
   async init(): Promise<void> {
-    await must(this.operator, this.#initAndInstall[0] ?? "false");
+    const command = this.#initAndInstall[0] ?? "false";
+    const flags = [
+      ...CLIENT_VIRTUAL_IPS.map((address) => `--vip ${address}`),
+      ...this.hosts.map(({ name, address }) => `--client-address ${name}=${forClients(address)}`),
+    ].join(" ");
+    await must(this.operator, this.options.hasClientNetwork ? command.replace(/--vip \S+/, flags) : command);
   }
 
   /** Steps 3 and 4. */

@@ -3,6 +3,7 @@ import { closeSync, mkdirSync, openSync, readdirSync, readFileSync, readlinkSync
 import { join } from "node:path";
 import { SERVICE_ID } from "../service-user.js";
 import { until } from "../until.js";
+import { forClients } from "./addresses.js";
 import { inPidNamespace } from "./namespaces.js";
 import { collect, firstLine, isAlive, outputOf, type Result, WITHIN_MS } from "./processes.js";
 
@@ -19,6 +20,13 @@ export interface RunOptions extends Omit<SpawnOptions, "stdio"> {
   readonly timeoutMs?: number;
 }
 
+/** The cluster and the storage use the hosts' network. So do the clients, unless the lab has one for them. */
+export const NETWORKS = {
+  hosts: { bridge: "br0", port: "to", device: "eth0" },
+  clients: { bridge: "br1", port: "cl", device: "eth1" },
+} as const;
+export type NetworkName = keyof typeof NETWORKS;
+
 /** What a host needs of the network that it is part of. */
 export interface Site {
   readonly directory: string;
@@ -26,6 +34,7 @@ export interface Site {
   readonly initPid: number;
   /** Pairs of source and target that every host bind-mounts. */
   readonly binds: readonly (readonly [string, string])[];
+  readonly networks: readonly NetworkName[];
   /** Runs `ip` commands on the switch. */
   onSwitch(...commands: string[]): Promise<void>;
 }
@@ -65,21 +74,27 @@ export class Host {
   }
 
   async boot(): Promise<void> {
-    const { site, name, address } = this;
+    const { site, name } = this;
     const args = ["--net", "--mount", "--uts", "sh", "-c", BOOT, "boot", name, ...site.binds.flat()];
     this.#keeper = inPidNamespace(site.initPid, () => spawn("unshare", args, { detached: true }));
     await firstLine(this.#keeper);
-    await site.onSwitch(
-      `link add to-${name} type veth peer name eth0 address ${this.mac} netns ${this.pid}`,
-      `link set to-${name} master br0 up`,
+    for (const network of site.networks) await this.#plugInto(network);
+  }
+
+  async #plugInto(network: NetworkName): Promise<void> {
+    const { bridge, device } = NETWORKS[network];
+    const address = network === "hosts" ? this.address : forClients(this.address);
+    await this.site.onSwitch(
+      `link add ${this.#port(network)} type veth peer name ${device} address ${this.mac} netns ${this.pid}`,
+      `link set ${this.#port(network)} master ${bridge} up`,
     );
-    const input = `link set lo up\naddress add ${address}/24 dev eth0\nlink set eth0 up\n`;
+    const input = `link set lo up\naddress add ${address}/24 dev ${device}\nlink set ${device} up\n`;
     await this.must(["ip", "-batch", "-"], { input });
   }
 
   /** Kills all processes and discards mounts and connections. No peer is told. */
   async powerOff(): Promise<void> {
-    await this.site.onSwitch(`link delete to-${this.name}`);
+    await this.site.onSwitch(...this.site.networks.map((each) => `link delete ${this.#port(each)}`));
     const namespace = this.#namespace();
     // Held open, so that the kernel cannot give the namespace's number to another one while it is searched for.
     const held = openSync(`/proc/${this.pid}/ns/mnt`, "r");
@@ -112,9 +127,26 @@ export class Host {
       throw new Error(`${this.name} runs no ${command}`);
   }
 
-  /** Pulls the host's cable out of the switch, or plugs it in. */
+  /** Pulls the host's cables out of the switch, or plugs them in. */
   cable(state: "up" | "down"): Promise<void> {
-    return this.site.onSwitch(`link set to-${this.name} ${state}`);
+    return this.site.onSwitch(...this.site.networks.map((each) => `link set ${this.#port(each)} ${state}`));
+  }
+
+  /** No packet passes in that network, or in any. The link stays up, as behind a virtual switch or a failed uplink. */
+  cut(network?: NetworkName): Promise<void> {
+    const networks = network ? [network] : this.site.networks;
+    return this.site.onSwitch(...networks.map((each) => `link set ${this.#port(each)} nomaster`));
+  }
+
+  mend(network?: NetworkName): Promise<void> {
+    const networks = network ? [network] : this.site.networks;
+    return this.site.onSwitch(
+      ...networks.map((each) => `link set ${this.#port(each)} master ${NETWORKS[each].bridge}`),
+    );
+  }
+
+  #port(network: NetworkName): string {
+    return `${NETWORKS[network].port}-${this.name}`;
   }
 
   /** The path by which this process reaches `path` as the host sees it, through the host's mounts. */

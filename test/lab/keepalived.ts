@@ -1,7 +1,7 @@
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { bundleFiles } from "../../src/cli/deploy/bundle.js";
 import { completeKeepalived, KEEPALIVED_CONF } from "../../src/cli/deploy/keepalived.js";
-import { VIRTUAL_IP, VIRTUAL_IPS } from "./addresses.js";
+import { CLIENT_VIRTUAL_IPS, forClients, VIRTUAL_IP, VIRTUAL_IPS } from "./addresses.js";
 import type { Host } from "./host.js";
 import { labPlan } from "./plan.js";
 
@@ -13,7 +13,7 @@ function configure(host: Host, dataDirectory: string, virtualIps: string[]): voi
   const planned = plan.hosts.find(({ address }) => address === host.address);
   const conf = planned && bundleFiles(plan, planned, dataDirectory).get(KEEPALIVED_CONF);
   if (conf === undefined) throw new Error(`${host.name} has no bundle`);
-  const text = completeKeepalived(conf, () => ({ name: "eth0", prefix: 24 }));
+  const text = completeKeepalived(conf, (address) => ({ name: address === forClients(address) ? "eth1" : "eth0", prefix: 24 }));
   writeFileSync(host.path(FILE), text, { mode: 0o644 });
 }
 
@@ -39,10 +39,10 @@ export function isSeenReady(host: Host): boolean {
 }
 
 export async function hasVirtualIp(host: Host): Promise<boolean> {
-  return (await virtualIpsOf(host)).includes(VIRTUAL_IP);
+  return (await virtualIpsOf(host)).some((address) => [VIRTUAL_IP, forClients(VIRTUAL_IP)].includes(address));
 }
 
 export async function virtualIpsOf(host: Host): Promise<string[]> {
   const listed = await host.must(["ip", "-oneline", "address"]);
-  return VIRTUAL_IPS.filter((address) => listed.includes(` ${address}/`));
+  return [...VIRTUAL_IPS, ...CLIENT_VIRTUAL_IPS].filter((address) => listed.includes(` ${address}/`));
 }

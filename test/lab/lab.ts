@@ -10,14 +10,14 @@ import type { PlannedHost } from "../../src/cli/deploy/plan.js";
 import { PASSWORD } from "../../src/testing/smb/talker.js";
 import { SERVICE_ID } from "../service-user.js";
 import { until } from "../until.js";
-import { ADDRESSES, MORE_STORAGE, NFS_PORT, NODE_NAMES, PORTS, VIRTUAL_IP } from "./addresses.js";
+import { ADDRESSES, CLIENT_VIRTUAL_IPS, MORE_STORAGE, NFS_PORT, NODE_NAMES, PORTS, VIRTUAL_IP } from "./addresses.js";
 import { cephKernelStorage, cephStorage } from "./ceph.js";
 import { glusterStorage } from "./gluster.js";
 import type { Host } from "./host.js";
 import { hasVirtualIp, isSeenReady } from "./keepalived.js";
 import { joinNetwork } from "./namespaces.js";
 import { missingPrograms, STORAGE_PROGRAMS, type StorageKind, VIRTUAL_IP_PROGRAMS } from "./needs.js";
-import { Network } from "./network.js";
+import { Network, type NetworkOptions } from "./network.js";
 import { nfsStorage } from "./nfs.js";
 import { LabNode } from "./node.js";
 import { labPlan } from "./plan.js";
@@ -40,7 +40,7 @@ const GUEST_TIMING = {
 
 export type { StorageKind };
 
-export interface LabOptions {
+export interface LabOptions extends NetworkOptions {
   /** `ceph` is mounted with ceph-fuse, but in a guest with the kernel's client. */
   readonly storage: StorageKind;
   /** Ceph only: its daemons run on the nodes' hosts. */
@@ -118,7 +118,7 @@ export class Lab {
     private readonly storage: Storage,
     readonly options: LabOptions,
   ) {
-    this.virtualIps = options.virtualIps ?? [VIRTUAL_IP];
+    this.virtualIps = options.virtualIps ?? (options.hasClientNetwork ? CLIENT_VIRTUAL_IPS : [VIRTUAL_IP]);
     this.directory = network.directory;
     this.mountPoint = join(network.directory, "mnt");
     this.client = network.host("client");
@@ -154,7 +154,7 @@ export class Lab {
   static async create(options: LabOptions): Promise<Lab> {
     const why = missing(options);
     if (why !== null) throw new Error(why);
-    const network = await Network.create();
+    const network = await Network.create(options);
     try {
       const storage = storageOf(network, options);
       const addresses = Object.entries({ ...ADDRESSES, ...moreStorage(options) });
@@ -190,7 +190,8 @@ export class Lab {
 
   #shares(): { path: string }[] {
     const shares: NonNullable<LabOptions["shares"]> = this.options.shares ?? [{ name: "demo" }];
-    const exported = { nfs: [{ from: "10.77.0.0/24", as: "user:anna" }] };
+    const from = this.options.hasClientNetwork ? "10.78.0.0/24" : "10.77.0.0/24";
+    const exported = { nfs: [{ from, as: "user:anna" }] };
     return shares.map((share) => ({
       path: join(this.mountPoint, share.name),
       ...(this.options.servesNfs === true && share["continuouslyAvailable"] !== false ? exported : {}),

@@ -2,8 +2,8 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { chmodSync, mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { ADDRESSES, CLUSTER_NAME, VIRTUAL_IP } from "./addresses.js";
-import { Host, type Site } from "./host.js";
+import { ADDRESSES, CLUSTER_NAME, forClients, VIRTUAL_IP } from "./addresses.js";
+import { Host, type NetworkName, NETWORKS, type Site } from "./host.js";
 import { collect, firstLine, IN_GUEST, outputOf } from "./processes.js";
 
 export const CHECKOUT = fileURLToPath(new URL("../../..", import.meta.url));
@@ -16,6 +16,11 @@ const INIT = "read pid _ </proc/self/stat; echo $pid; read _";
 const SUPERVISOR = `trap '' INT TERM HUP
 unshare --pid --net --fork --kill-child bash -c '${INIT}'
 [ -e "$1/keep" ] || rm -rf --one-file-system "$1"`;
+
+export interface NetworkOptions {
+  /** Every host also has `forClients(address)` in a second network, and the virtual IPs are `CLIENT_VIRTUAL_IPS`. */
+  readonly hasClientNetwork?: boolean;
+}
 
 const open = new Set<Network>();
 
@@ -35,6 +40,7 @@ export class Network implements Site {
   private constructor(
     readonly directory: string,
     readonly initPid: number,
+    readonly networks: readonly NetworkName[],
     private readonly supervisor: ChildProcess,
     private readonly ended: Promise<unknown>,
   ) {
@@ -47,21 +53,24 @@ export class Network implements Site {
     ];
   }
 
-  static async create(): Promise<Network> {
+  static async create({ hasClientNetwork = false }: NetworkOptions = {}): Promise<Network> {
     // Not TMPDIR: the nodes' user must reach it, and the storage needs a disk with extended attributes.
     const directory = mkdtempSync("/var/tmp/holdfast-lab-");
     const supervisor = spawn("bash", ["-c", SUPERVISOR, "holdfast-lab", directory], { detached: true });
     const ended = new Promise((resolve) => supervisor.once("exit", resolve));
-    const network = new Network(directory, Number(await firstLine(supervisor)), supervisor, ended);
+    const networks: NetworkName[] = hasClientNetwork ? ["hosts", "clients"] : ["hosts"];
+    const network = new Network(directory, Number(await firstLine(supervisor)), networks, supervisor, ended);
     open.add(network);
     chmodSync(directory, 0o755);
     mkdirSync(network.checkout);
     writeFileSync(network.node, "");
     mkdirSync(join(directory, "tmp"));
     chmodSync(join(directory, "tmp"), 0o1777);
-    const names = Object.entries({ localhost: "127.0.0.1", ...ADDRESSES, [CLUSTER_NAME]: VIRTUAL_IP });
+    const virtualIp = hasClientNetwork ? forClients(VIRTUAL_IP) : VIRTUAL_IP;
+    const names = Object.entries({ localhost: "127.0.0.1", ...ADDRESSES, [CLUSTER_NAME]: virtualIp });
     writeFileSync(join(directory, "hosts"), names.map(([name, ip]) => `${ip} ${name}\n`).join(""));
-    await network.onSwitch("link add br0 type bridge", "link set br0 up");
+    for (const { bridge } of networks.map((name) => NETWORKS[name]))
+ await network.onSwitch(`link add ${bridge} type bridge`, `link set ${bridge} up`);
     return network;
   }
 

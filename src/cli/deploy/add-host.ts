@@ -18,6 +18,7 @@ import { unfit } from "./this-host.js";
 /** Options of `holdfast add-host`. */
 export interface AddHostOptions {
   readonly dir?: string;
+  readonly clientAddress?: string;
   readonly replace?: string;
 }
 
@@ -60,7 +61,8 @@ export async function addHost(given: CliContext, word: string, options: AddHostO
     );
 
   const lastRaftId = Math.max(before.lastRaftId, ...members.map(({ raftId }) => raftId));
-  const host = { ...wanted, raftId: added?.raftId ?? lastRaftId + 1, join: true };
+  const { clientAddress } = options;
+  const host = { ...wanted, ...(clientAddress !== undefined && { clientAddress }), raftId: added?.raftId ?? lastRaftId + 1, join: true };
   // The cluster knows who is a member; the plan may have missed `holdfast members`.
   const others = staying.map(({ name, raftId, grpcAddress }) => {
     const address = parseAddress(grpcAddress)?.host;

@@ -64,6 +64,7 @@ export function configOf(plan: Plan, host: PlannedHost, data = DATA): Record<str
     data,
     shareRoots: [plan.mount],
     ...(virtualIp && { virtualIp }),
+    ...(host.clientAddress && { clientAddress: host.clientAddress }),
     ...sections,
   };
   for (const [key, value] of Object.entries(plan.settings))

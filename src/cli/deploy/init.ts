@@ -47,6 +47,7 @@ export interface InitOptions {
   readonly storage?: string;
   readonly mount: string;
   readonly vip?: readonly string[];
+  readonly clientAddress?: readonly string[];
   readonly vrrpId?: number;
   readonly dnsName?: readonly string[];
   readonly uid: number;
@@ -59,6 +60,7 @@ export interface InitOptions {
 const HELP = "holdfast init --help";
 /** The flags behind the fields of the plan and of the configuration. */
 const FLAGS = [
+  [/^hosts: [^:]*: clientAddress/, "the address in --client-address"],
   [/^hosts: [^:]*: (\w+)/, "the $1 in --host"],
   [/^cluster\.members is too long.*/, "--host is given more than 9 times"],
   [/^(storage|mount|uid)\b/, "--$1"],
@@ -80,6 +82,7 @@ const OF_PLAN = [
   "nfs",
   "storage",
   "vip",
+  "clientAddress",
   "vrrpId",
   "dnsName",
   "glusterVolume",
@@ -243,6 +246,7 @@ async function planOf(options: InitOptions, resolve: Resolver): Promise<Plan> {
       ...(hasNfs && { nfs: structuredClone(nfs) }),
     })),
     ...(fence && { fence }),
+    ...(virtualIp !== undefined && { balanceVirtualIps: true }),
   };
   if (virtualIp === undefined && options.vrrpId !== undefined)
     throw usageError("--vrrp-id needs a virtual IP", "add --vip");
@@ -250,7 +254,7 @@ async function planOf(options: InitOptions, resolve: Resolver): Promise<Plan> {
   return checkPlan(
     {
       name,
-      hosts,
+      hosts: withClientAddresses(hosts, options.clientAddress ?? []),
       lastRaftId: hosts.length,
       storage,
       mount,
@@ -262,6 +266,21 @@ async function planOf(options: InitOptions, resolve: Resolver): Promise<Plan> {
     },
     HELP,
   );
+}
+
+function withClientAddresses(hosts: readonly PlannedHost[], words: readonly string[]): PlannedHost[] {
+  const byName = new Map<string, string>();
+  for (const word of words) {
+    const [, name = "", address = ""] = /^([^=]+)=(.+)$/.exec(word) ?? [];
+    if (!hosts.some((host) => host.name === name))
+      throw usageError(
+        `--client-address ${JSON.stringify(word)} is not NAME=ADDRESS with the name of a --host`,
+        "write it like n1=10.78.0.1",
+      );
+    if ((byName.get(name) ?? address) !== address) warnOfRepeat(`--client-address ${name}`, word);
+    byName.set(name, address);
+  }
+  return hosts.map((host) => (byName.has(host.name) ? { ...host, clientAddress: byName.get(host.name) } : host));
 }
 
 function fenceOf({ storage, glusterVolume, fenceCommand, markDown }: InitOptions): object | undefined {

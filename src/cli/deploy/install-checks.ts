@@ -38,7 +38,7 @@ export function checkBeforeInstall(config: NodeConfig, site: Site): void {
         "put it below /usr/local, /opt or /srv",
       );
   }
-  checkVirtualIp(site);
+  checkVirtualIp(config, site);
   if (config.fence.ceph?.markDown && !attempt(["ss", "--version"]).ok)
     throw unfit("fence.ceph.markDown needs the program ss", "apt install iproute2");
   if (config.nfs !== undefined && !existsSync(NFT)) throw unfit(`NFS needs ${NFT}`, "apt install nftables");
@@ -73,12 +73,17 @@ function checkInstalledNode({ name, cluster, member, data }: NodeConfig): void {
   );
 }
 
-function checkVirtualIp(site: Site): void {
+function checkVirtualIp({ name, clientAddress }: NodeConfig, site: Site): void {
   if (site.virtualIp === undefined) return;
   const address = virtualAddresses(site).find((each) => interfaceFor(each, true) === undefined);
   if (address !== undefined)
     throw unfit(
       `the virtual IP ${address} is in no network of this host`,
+      "correct cluster.yaml and run holdfast init --refresh",
+    );
+  if (clientAddress !== undefined && interfaceFor(clientAddress) === undefined)
+    throw unfit(
+      `${clientAddress}, the client address of ${name}, is not this host's`,
       "correct cluster.yaml and run holdfast init --refresh",
     );
   if (!attempt(["keepalived", "--version"]).ok || !existsSync("/usr/bin/curl"))

@@ -40,7 +40,7 @@ import {
   RULE,
   unitFile,
 } from "./installed-files.js";
-import { completeKeepalived, KEEPALIVED_CONF, vrrpPeers } from "./keepalived.js";
+import { completeKeepalived, KEEPALIVED_CONF, vrrpPeers, vrrpWarnings } from "./keepalived.js";
 import { NFS_RULE, NFS_UNIT } from "./nfs-rule.js";
 import { checked, type Site, siteSchema } from "./plan.js";
 import { openShares, shareDirectories } from "./share-directories.js";
@@ -118,7 +118,8 @@ export async function install(context: CliContext, path: string, options: Instal
     ...(isKeepalivedFirst ? [] : ofKeepalived),
   ];
   // Before the start, which may need them.
-  const peers = site.virtualIp === undefined ? null : vrrpPeers(String(bundle.read(KEEPALIVED_CONF)), config);
+  const peers = site.virtualIp === undefined ? null : vrrpPeers(keepalivedOf(bundle), config);
+  if (peers !== null) for (const warning of vrrpWarnings(keepalivedOf(bundle))) context.say(warning);
   for (const note of [...securityNotes(config, peers), ...openShares(config, account), ...settings.notes])
     context.say(note);
   // What is created here must be readable for the service user, whatever root's umask.
@@ -143,6 +144,10 @@ async function readBundle(path: string): Promise<Bundle> {
     }
   };
   return { path, config, site, read };
+}
+
+function keepalivedOf(bundle: Bundle): string {
+  return completeKeepalived(String(bundle.read(KEEPALIVED_CONF)), interfaceFor);
 }
 
 function filesOf(bundle: Bundle, account: Account): InstalledFile[] {
@@ -180,7 +185,7 @@ function filesOf(bundle: Bundle, account: Account): InstalledFile[] {
       : [text(RULE, textOf(NFS_RULE)), text(unitFile(NFS_UNIT), textOf(NFS_UNIT))]),
     ...(site.virtualIp === undefined
       ? []
-      : [text(KEEPALIVED, completeKeepalived(textOf(KEEPALIVED_CONF), interfaceFor))]),
+      : [text(KEEPALIVED, keepalivedOf(bundle))]),
   ];
 }
 

@@ -13,16 +13,19 @@ const ADDRESS = "$ADDRESS=";
 const INSTANCE = "vrrp_instance holdfast";
 const UNICAST = /^(\t#.*\n)*\tunicast_src_ip .*\n\tunicast_peer \{[^}]*\}\n/m;
 
+/** An advertisement should prove that its sender can reach the clients, so it goes through their network. */
+const vrrpAddress = ({ address, clientAddress }: PlannedHost): string => clientAddress ?? address;
+
 /** keepalived takes only peers of the virtual IP's family, and at least one. */
 export function isUnicast({ virtualIp, vrrp, hosts }: Plan): boolean {
-  const hasPeers = hosts.length > 1 && hosts.every(({ address }) => isIPv4(address));
+  const hasPeers = hosts.length > 1 && hosts.every((host) => isIPv4(vrrpAddress(host)));
   return virtualIp !== undefined && vrrp?.unicast === true && hasPeers;
 }
 
 /** A host's keepalived.conf, without what only the host knows. */
 export function keepalivedConf(plan: Plan, host: PlannedHost, data: string): string {
-  const peers = plan.hosts.filter(({ name }) => name !== host.name).map(({ address }) => `\t\t${address}\n`);
-  const unicast = isUnicast(plan) ? `${SOURCE}${host.address}\n\tunicast_peer {\n${peers.join("")}\t}\n` : "";
+  const peers = plan.hosts.filter(({ name }) => name !== host.name).map((peer) => `\t\t${vrrpAddress(peer)}\n`);
+  const unicast = isUnicast(plan) ? `${SOURCE}${vrrpAddress(host)}\n\tunicast_peer {\n${peers.join("")}\t}\n` : "";
   const [addresses, ids] = [[plan.virtualIp ?? ""].flat(), vrrpIds(plan)];
   const forAddress = (text: string, i: number) =>
     withLine(withLine(text, ADDRESS, addresses[i] ?? ""), ID, String(ids[i]));
@@ -77,9 +80,18 @@ function completeSection(conf: string, interfaceFor: InterfaceFor): string {
   return own.name === link.name ? text : withLine(text, "\tinterface ", own.name);
 }
 
+/** For a completed file in which VRRP does not use the interface of a virtual IP. */
+export function vrrpWarnings(conf: string): string[] {
+  const apart = sectionsOf(conf).slice(1).find((section) => lineOf(section, "\tinterface ") !== "$INTERFACE");
+  if (apart === undefined) return [];
+  return [
+    `warning: VRRP does not run in the network of ${addressIn(apart)[0]}, so a host that loses that network keeps the address. Next: give each host a clientAddress in cluster.yaml, and run holdfast init --refresh`,
+  ];
+}
+
 /** False if hosts with these two files ignore each other's advertisements, so that both take the virtual IP. */
 export function hearEachOther(a: string, b: string): boolean {
-  const channel = (conf: string) => `${lineOf(conf, ID)} ${lineOf(conf, SOURCE) !== undefined}`;
+  const channel = (conf: string) => `${lineOf(conf, ID)} ${lineOf(conf, SOURCE)}`;
   const [before, after] = [sectionsOf(a).slice(1), sectionsOf(b).slice(1)];
   return before.every((one) =>
     after.every((other) => addressIn(one)[0] !== addressIn(other)[0] || channel(one) === channel(other)),

@@ -36,6 +36,10 @@ const hostSchema = z.strictObject({
     .string()
     .refine(isAddress, "an IP address, without a port")
     .describe("The IP address at which the other hosts reach it."),
+  clientAddress: z
+    .ipv4("an IPv4 address, without a prefix length")
+    .optional()
+    .describe("Its address in [the clients' network](virtual-ips.md#two-networks), if that is another one."),
   dnsName: dnsName.optional().describe("A DNS name for its certificate."),
   raftId: z.number().int().min(1).describe("Its Raft id, which is never used twice."),
   join: z
@@ -155,17 +159,32 @@ export function checkPlan(raw: unknown, next: string): Plan {
       "several hosts cannot share local storage",
       "see docs/operating/storage.md for what they can share",
     );
-  for (const field of ["name", "address"] as const) {
-    const values = plan.hosts.map((host) => host[field]);
+  for (const field of ["name", "address", "clientAddress"] as const) {
+    const values = plan.hosts.flatMap((host) => host[field] ?? []);
     const twice = values.find((value, i) => values.indexOf(value) < i);
     if (twice !== undefined)
       throw usageError(`two hosts have the ${field} ${twice}`, "give each host its own");
   }
-  const owner = plan.hosts.find(({ address }) => virtualAddresses(plan).includes(address));
+  const owner = plan.hosts.find(({ address, clientAddress }) => virtualAddresses(plan).some((each) => each === address || each === clientAddress));
   if (owner !== undefined)
     throw usageError(`the virtual IP is the address of ${owner.name}`, "choose an address that no host has");
+  checkClientAddresses(plan);
   checkVrrpIds(plan);
   return plan;
+}
+
+/** Hosts that send VRRP in different networks do not hear each other. */
+function checkClientAddresses({ hosts, virtualIp }: Plan): void {
+  const one = hosts.find(({ clientAddress }) => clientAddress !== undefined);
+  if (one === undefined) return;
+  if (virtualIp === undefined)
+    throw usageError(`${one.name} has a client address, and there is no virtual IP`, "add one, or leave the client addresses out");
+  const other = hosts.find(({ clientAddress }) => clientAddress === undefined);
+  if (other !== undefined)
+    throw usageError(
+      `${one.name} has a client address, and ${other.name} has none`,
+      "give one to every host or to none: --client-address, or clientAddress in cluster.yaml",
+    );
 }
 
 function checkVrrpIds(plan: Plan): void {

@@ -77,6 +77,7 @@ export function addDeploy(program: Command): void {
       "a name by which clients reach the cluster, for the certificates; repeat for each",
       collect,
     )
+    .option("--client-address <name=ip>", "a host's address in a separate network for clients; repeat for each", collect)
     .option("--vrrp-id <id>", "VRRP router id, 1 to 255 (default: the last byte of the virtual IP)")
     .option("--name <name>", "name of the cluster", "holdfast")
     .option("--uid <uid>", "uid of the service user, which owns new files", "10077")
@@ -134,6 +135,7 @@ export function addDeploy(program: Command): void {
       "holdfast add-host n3=10.77.0.3 --replace n3",
     ],
   })
+    .option("--client-address <ip>", "its address in a separate network for clients")
     .option("--replace <name>", "first remove this member, which must be stopped")
     .option("--dir <directory>", "what init or serve wrote (default: that of the context file)")
     .action(

@@ -4,6 +4,7 @@ import { chmodSync, copyFileSync, mkdirSync, readFileSync, rmSync, symlinkSync }
 import { connect, type Socket } from "node:net";
 import { join } from "node:path";
 import { until } from "../../until.js";
+import { forClients } from "../addresses.js";
 import type { Host } from "../host.js";
 import { CHECKOUT, type Network } from "../network.js";
 import { isAlive, outputOf, type Result, WITHIN_MS } from "../processes.js";
@@ -133,15 +134,17 @@ export class Guest {
 
   /** Boots a guest. This process must be in the lab's network, as it is once a `Lab` has started. */
   static async start(network: Network, options: GuestOptions): Promise<Guest> {
-    const { kernel, name = "guest", address = "10.77.0.30", memoryMb = 1024 } = options;
+    const { kernel, name = "guest", address: given = "10.77.0.30", memoryMb = 1024 } = options;
+    // With two networks it is a client.
+    const [address, card] = network.networks.includes("clients") ? [forClients(given), "eth1"] : [given, "eth0"];
     const directory = join(network.directory, name);
     for (const each of ["shared", "memory"]) mkdirSync(join(directory, each), { recursive: true });
     symlinkSync(await kernelDirectory(kernel), join(directory, "kernel"));
     copyFileSync(join(CHECKOUT, "test", "lab", "guest", "init.sh"), join(directory, "init"));
     chmodSync(join(directory, "init"), 0o755);
     const host = await network.add(name, address);
-    const wiring = ["address flush dev eth0", "link add br0 type bridge", "tuntap add tap0 mode tap"];
-    wiring.push("link set eth0 master br0", "link set tap0 master br0 up", "link set br0 up");
+    const wiring = ["address flush scope global", "link add br0 type bridge", "tuntap add tap0 mode tap"];
+    wiring.push(`link set ${card} master br0`, "link set tap0 master br0 up", "link set br0 up");
     await host.must(["ip", "-batch", "-"], { input: `${wiring.join("\n")}\n` });
     const variables = Object.entries({
       DIRECTORY: directory,
