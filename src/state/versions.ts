@@ -131,6 +131,8 @@ const FEATURES = {
   leaseEpochs: 12,
   /** Members report their links and disks to each other. */
   peerReports: 12,
+  /** A client reclaims a persistent handle that its former session at the same node still has. */
+  reconnectAtSameNode: 12,
   /** Nodes mark a tree that has modes or ACLs, and keep the owner of a link, FIFO or socket beside it. */
   portableTrees: 12,
   /** A parked append, truncation or overwrite raises its write barrier at its own node too. */

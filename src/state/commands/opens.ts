@@ -286,13 +286,16 @@ function isRepeat(session: SessionRow, command: Decoded<v1.IReconnectHandle>, ha
 /**
  * Its client has it in a session of before, at another node, and is here now: it has lost that node, or will not go back.
  * That was not noticed so far, and told that the handle is connected the client would give it up.
+ * A node also misses the end of a connection that another host has reset, while that had the virtual IP for a moment.
  */
 function isElsewhere(tx: Tx, session: SessionRow, handle: HandleRow): boolean {
+  const isInFormerSession =
+    tx.has("reconnectAtSameNode") && handle.kind === v1.HandleKind.PERSISTENT && handle.session !== session;
   return (
     tx.has("reconnectElsewhere") &&
     handle.isConnected &&
     handle.client === session.client &&
-    handle.ownerNode !== session.r.owner &&
+    (handle.ownerNode !== session.r.owner || isInFormerSession) &&
     mayRun(tx, handle.session)
   );
 }

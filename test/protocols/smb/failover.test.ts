@@ -15,6 +15,7 @@ const KEY = Buffer.alloc(16, 0x1e);
 const LEASE = 0xff;
 const PERSISTENT = 2;
 const ALL = 7;
+const UNLOCK = 4;
 
 /** Asks for a handle that outlives its server. */
 function persistent(): Buffer {
@@ -33,6 +34,27 @@ function back(file: Buffer): Buffer {
 
 const lockRequest = (file: Buffer, flags = 0x12) =>
   fixed(48, { u16_2: 1, b_8: file, u64_24: 0, u64_32: 10, u32_40: flags });
+
+describe("SMB: another host has reset a client's connection, and its node has not noticed", () => {
+  it("the client reclaims its handle and lock there, although it names no previous session", async () => {
+    const world = new SmbWorld();
+    const server = await world.server("n1");
+    const anna = await client(server, "anna");
+    const made = await anna.create("book", { oplock: LEASE, contexts: persistent() });
+    await anna.must(SMB2_LOCK, lockRequest(made.file));
+    const again = new SmbClient(server, anna.guid);
+    await again.negotiate();
+    assert.equal(await again.logon("anna"), 0);
+    await again.connectTree();
+    const clock = setInterval(() => world.time.advance(10), 1);
+    const resumed = await again
+      .create("book", { oplock: LEASE, contexts: back(made.file) })
+      .finally(() => clearInterval(clock));
+    assert.equal(resumed.status, 0);
+    assert.notEqual((await anna.one(SMB2_LOCK, lockRequest(made.file, UNLOCK))).status, 0);
+    await again.must(SMB2_LOCK, lockRequest(resumed.file, UNLOCK));
+  });
+});
 
 describe("SMB: a client goes on when its node has died", () => {
   it("has its handle, data, lock and lease at another node, and nobody else got at them", async () => {
