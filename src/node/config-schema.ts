@@ -136,7 +136,9 @@ export const configSchema = z.strictObject({
   clientAddress: z
     .ipv4("an IPv4 address, without a prefix length")
     .optional()
-    .describe("The host's address in [the clients' network](virtual-ips.md#two-networks), if that is another one."),
+    .describe(
+      "The host's address in [the clients' network](virtual-ips.md#two-networks), if that is another one.",
+    ),
   balanceVirtualIps: z
     .boolean()
     .optional()

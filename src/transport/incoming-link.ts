@@ -113,7 +113,14 @@ export class IncomingLink {
     }
     if (frame.forward)
       return frame.forward.proposals?.every(isForwarded) ? null : "a forwarded proposal without a command";
-    if (frame.forwardRefused || frame.leaseRevoked || frame.stateDigest || frame.report) return null;
+    if (
+      frame.forwardRefused ||
+      frame.leaseRevoked ||
+      frame.stateDigest ||
+      frame.report ||
+      frame.clientNetwork
+    )
+      return null;
     return frame.hello ? "a second hello" : "an empty frame";
   }
 }

@@ -13,7 +13,10 @@ function configure(host: Host, dataDirectory: string, virtualIps: string[]): voi
   const planned = plan.hosts.find(({ address }) => address === host.address);
   const conf = planned && bundleFiles(plan, planned, dataDirectory).get(KEEPALIVED_CONF);
   if (conf === undefined) throw new Error(`${host.name} has no bundle`);
-  const text = completeKeepalived(conf, (address) => ({ name: address === forClients(address) ? "eth1" : "eth0", prefix: 24 }));
+  const text = completeKeepalived(conf, (address) => ({
+    name: address === forClients(address) ? "eth1" : "eth0",
+    prefix: 24,
+  }));
   writeFileSync(host.path(FILE), text, { mode: 0o644 });
 }
 

@@ -10,7 +10,15 @@ import type { PlannedHost } from "../../src/cli/deploy/plan.js";
 import { PASSWORD } from "../../src/testing/smb/talker.js";
 import { SERVICE_ID } from "../service-user.js";
 import { until } from "../until.js";
-import { ADDRESSES, CLIENT_VIRTUAL_IPS, MORE_STORAGE, NFS_PORT, NODE_NAMES, PORTS, VIRTUAL_IP } from "./addresses.js";
+import {
+  ADDRESSES,
+  CLIENT_VIRTUAL_IPS,
+  MORE_STORAGE,
+  NFS_PORT,
+  NODE_NAMES,
+  PORTS,
+  VIRTUAL_IP,
+} from "./addresses.js";
 import { cephKernelStorage, cephStorage } from "./ceph.js";
 import { glusterStorage } from "./gluster.js";
 import type { Host } from "./host.js";

@@ -70,7 +70,7 @@ export class Network implements Site {
     const names = Object.entries({ localhost: "127.0.0.1", ...ADDRESSES, [CLUSTER_NAME]: virtualIp });
     writeFileSync(join(directory, "hosts"), names.map(([name, ip]) => `${ip} ${name}\n`).join(""));
     for (const { bridge } of networks.map((name) => NETWORKS[name]))
- await network.onSwitch(`link add ${bridge} type bridge`, `link set ${bridge} up`);
+      await network.onSwitch(`link add ${bridge} type bridge`, `link set ${bridge} up`);
     return network;
   }
 

@@ -12,7 +12,12 @@ export function labPlan({
   const hasClientNetwork = virtualIps.some((address) => CLIENT_VIRTUAL_IPS.includes(address));
   const plan = {
     name: "lab",
-    hosts: NODE_NAMES.map((name, i) => ({ name, address: ADDRESSES[name], ...(hasClientNetwork && { clientAddress: forClients(ADDRESSES[name]) }), raftId: i + 1 })),
+    hosts: NODE_NAMES.map((name, i) => ({
+      name,
+      address: ADDRESSES[name],
+      ...(hasClientNetwork && { clientAddress: forClients(ADDRESSES[name]) }),
+      raftId: i + 1,
+    })),
     lastRaftId: NODE_NAMES.length,
     ...(hasVirtualIp ? { virtualIp: virtualIps, vrrp: {} } : {}),
     ports: { ...STANDARD_PORTS, ...PORTS },

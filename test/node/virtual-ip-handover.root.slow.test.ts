@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { ClientListener } from "../../src/node/virtual-ips/client-listener.js";
 import { AddressHolder } from "../../src/node/virtual-ips/holder.js";
-import { PRIORITY } from "../../src/node/virtual-ips/host.js";
+import { PRIORITY } from "../../src/node/virtual-ips/priority.js";
 import { realScheduler } from "../../src/runtime/index.js";
 import { ADDRESSES, PORTS } from "../lab/addresses.js";
 import { joinNetwork } from "../lab/namespaces.js";
@@ -42,7 +42,15 @@ describe("the handover of a virtual IP", function () {
     const released: (() => void)[] = [];
     let [planned, nowMs] = ["n1", 0];
     const holder = new AddressHolder({
-      isCutOffFrom: () => false,
+      standing: () => ({
+        node: "n1",
+        leader: "n1",
+        cutOffFrom: [],
+        down: [],
+        isIsolated: false,
+        hasLostClients: false,
+        isVrrpApart: false,
+      }),
       node: "n1",
       addresses: [LEAVING, STAYING],
       runtime: { scheduler: realScheduler, clock: { monotonicMs: () => nowMs }, log: { info() {} } },

@@ -75,6 +75,30 @@ describe("the plan of several virtual IPs", () => {
       assert.equal(await spread(), balancesItself ? "121323" : "223323");
     });
 
+  it("spreads them at once when most nodes were down, and then leaves an operator's move alone", async () => {
+    const { planner, start, stop, spread } = cluster();
+    await spread();
+    for (const node of ["n2", "n3"]) stop(node);
+    assert.equal(await spread(), "111111");
+    start("n2");
+    assert.equal(await spread(), "222111");
+    start("n3");
+    assert.deepEqual([await spread(), await spread()], ["322311", "322311"]);
+    await planner.move({ address: "192.0.2.10", to: "n2" }, Infinity);
+    assert.equal(await spread(), "222311");
+  });
+
+  it("spreads them at once when no node has stayed up", async () => {
+    const { start, stop, spread } = cluster();
+    for (const node of NODES) {
+      await spread();
+      stop(node);
+      await spread();
+      start(node);
+    }
+    assert.equal((await spread()).split("").sort().join(""), "112233");
+  });
+
   it("leaves a cordoned node, unless all are cordoned", async () => {
     const { world, stop, spread } = cluster();
     await spread();

@@ -62,7 +62,12 @@ export async function addHost(given: CliContext, word: string, options: AddHostO
 
   const lastRaftId = Math.max(before.lastRaftId, ...members.map(({ raftId }) => raftId));
   const { clientAddress } = options;
-  const host = { ...wanted, ...(clientAddress !== undefined && { clientAddress }), raftId: added?.raftId ?? lastRaftId + 1, join: true };
+  const host = {
+    ...wanted,
+    ...(clientAddress !== undefined && { clientAddress }),
+    raftId: added?.raftId ?? lastRaftId + 1,
+    join: true,
+  };
   // The cluster knows who is a member; the plan may have missed `holdfast members`.
   const others = staying.map(({ name, raftId, grpcAddress }) => {
     const address = parseAddress(grpcAddress)?.host;

@@ -280,7 +280,9 @@ function withClientAddresses(hosts: readonly PlannedHost[], words: readonly stri
     if ((byName.get(name) ?? address) !== address) warnOfRepeat(`--client-address ${name}`, word);
     byName.set(name, address);
   }
-  return hosts.map((host) => (byName.has(host.name) ? { ...host, clientAddress: byName.get(host.name) } : host));
+  return hosts.map((host) =>
+    byName.has(host.name) ? { ...host, clientAddress: byName.get(host.name) } : host,
+  );
 }
 
 function fenceOf({ storage, glusterVolume, fenceCommand, markDown }: InitOptions): object | undefined {

@@ -183,9 +183,7 @@ function filesOf(bundle: Bundle, account: Account): InstalledFile[] {
     ...(config.nfs === undefined
       ? []
       : [text(RULE, textOf(NFS_RULE)), text(unitFile(NFS_UNIT), textOf(NFS_UNIT))]),
-    ...(site.virtualIp === undefined
-      ? []
-      : [text(KEEPALIVED, keepalivedOf(bundle))]),
+    ...(site.virtualIp === undefined ? [] : [text(KEEPALIVED, keepalivedOf(bundle))]),
   ];
 }
 

@@ -11,6 +11,7 @@ const ID = "\tvirtual_router_id ";
 const SOURCE = "\tunicast_src_ip ";
 const ADDRESS = "$ADDRESS=";
 const INSTANCE = "vrrp_instance holdfast";
+const PRIORITY_FILE = /priority-[\d.]+/g;
 const UNICAST = /^(\t#.*\n)*\tunicast_src_ip .*\n\tunicast_peer \{[^}]*\}\n/m;
 
 /** An advertisement should prove that its sender can reach the clients, so it goes through their network. */
@@ -24,15 +25,22 @@ export function isUnicast({ virtualIp, vrrp, hosts }: Plan): boolean {
 
 /** A host's keepalived.conf, without what only the host knows. */
 export function keepalivedConf(plan: Plan, host: PlannedHost, data: string): string {
-  const peers = plan.hosts.filter(({ name }) => name !== host.name).map((peer) => `\t\t${vrrpAddress(peer)}\n`);
-  const unicast = isUnicast(plan) ? `${SOURCE}${vrrpAddress(host)}\n\tunicast_peer {\n${peers.join("")}\t}\n` : "";
+  const peers = plan.hosts
+    .filter(({ name }) => name !== host.name)
+    .map((peer) => `\t\t${vrrpAddress(peer)}\n`);
+  const unicast = isUnicast(plan)
+    ? `${SOURCE}${vrrpAddress(host)}\n\tunicast_peer {\n${peers.join("")}\t}\n`
+    : "";
   const [addresses, ids] = [[plan.virtualIp ?? ""].flat(), vrrpIds(plan)];
   const forAddress = (text: string, i: number) =>
-    withLine(withLine(text, ADDRESS, addresses[i] ?? ""), ID, String(ids[i]));
+    withLine(withLine(text, ADDRESS, addresses[i] ?? ""), ID, String(ids[i])).replaceAll(
+      PRIORITY_FILE,
+      priorityFile(virtualAddresses(plan)[i] ?? ""),
+    );
   let text = template(KEEPALIVED_CONF).replace(UNICAST, unicast);
   text = withLine(withLine(text, "$HEALTH=", endpoint(host.address, plan.ports.http)), "$DATA=", data);
   if (addresses.length === 1) return forAddress(text, 0);
-  const [head = "", body = ""] = text.split(INSTANCE);
+  const [head = "", body = ""] = text.split(/^#.*\n(?=track_file priority-)/m);
   const instances = virtualAddresses(plan).map((address, i) =>
     forAddress(plannedInstance(address, i === 0, body), i),
   );
@@ -44,16 +52,11 @@ export function keepalivedConf(plan: Plan, host: PlannedHost, data: string): str
  * a reload leaves it where it is. The exit of the node outweighs any priority that it has left behind.
  */
 function plannedInstance(address: string, isFirst: boolean, body: string): string {
-  const file = priorityFile(address);
-  const tracking = body
+  const instance = body
     .replaceAll(/^\t#.*\n/gm, "")
-    .replace("\t\tended\n", `\t\tended weight -200\n\t\t${file}\n`);
-  return [
-    ADDRESS,
-    "$INTERFACE=eth0",
-    `track_file ${file} {\n\tfile "\${DATA}/${file}"\n\tweight 1\n}`,
-    `${INSTANCE}${isFirst ? "" : `-${address}`}${tracking}`,
-  ].join("\n");
+    .replace("\t\tended\n", "\t\tended weight -200\n")
+    .replace(INSTANCE, isFirst ? INSTANCE : `${INSTANCE}-${address}`);
+  return [ADDRESS, "$INTERFACE=eth0", instance].join("\n");
 }
 
 /** What precedes the first virtual IP, and then the part of each. */
@@ -82,7 +85,9 @@ function completeSection(conf: string, interfaceFor: InterfaceFor): string {
 
 /** For a completed file in which VRRP does not use the interface of a virtual IP. */
 export function vrrpWarnings(conf: string): string[] {
-  const apart = sectionsOf(conf).slice(1).find((section) => lineOf(section, "\tinterface ") !== "$INTERFACE");
+  const apart = sectionsOf(conf)
+    .slice(1)
+    .find((section) => lineOf(section, "\tinterface ") !== "$INTERFACE");
   if (apart === undefined) return [];
   return [
     `warning: VRRP does not run in the network of ${addressIn(apart)[0]}, so a host that loses that network keeps the address. Next: give each host a clientAddress in cluster.yaml, and run holdfast init --refresh`,

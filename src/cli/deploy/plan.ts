@@ -165,7 +165,9 @@ export function checkPlan(raw: unknown, next: string): Plan {
     if (twice !== undefined)
       throw usageError(`two hosts have the ${field} ${twice}`, "give each host its own");
   }
-  const owner = plan.hosts.find(({ address, clientAddress }) => virtualAddresses(plan).some((each) => each === address || each === clientAddress));
+  const owner = plan.hosts.find(({ address, clientAddress }) =>
+    virtualAddresses(plan).some((each) => each === address || each === clientAddress),
+  );
   if (owner !== undefined)
     throw usageError(`the virtual IP is the address of ${owner.name}`, "choose an address that no host has");
   checkClientAddresses(plan);
@@ -178,7 +180,10 @@ function checkClientAddresses({ hosts, virtualIp }: Plan): void {
   const one = hosts.find(({ clientAddress }) => clientAddress !== undefined);
   if (one === undefined) return;
   if (virtualIp === undefined)
-    throw usageError(`${one.name} has a client address, and there is no virtual IP`, "add one, or leave the client addresses out");
+    throw usageError(
+      `${one.name} has a client address, and there is no virtual IP`,
+      "add one, or leave the client addresses out",
+    );
   const other = hosts.find(({ clientAddress }) => clientAddress === undefined);
   if (other !== undefined)
     throw usageError(

@@ -77,7 +77,11 @@ export function addDeploy(program: Command): void {
       "a name by which clients reach the cluster, for the certificates; repeat for each",
       collect,
     )
-    .option("--client-address <name=ip>", "a host's address in a separate network for clients; repeat for each", collect)
+    .option(
+      "--client-address <name=ip>",
+      "a host's address in a separate network for clients; repeat for each",
+      collect,
+    )
     .option("--vrrp-id <id>", "VRRP router id, 1 to 255 (default: the last byte of the virtual IP)")
     .option("--name <name>", "name of the cluster", "holdfast")
     .option("--uid <uid>", "uid of the service user, which owns new files", "10077")

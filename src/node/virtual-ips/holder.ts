@@ -3,8 +3,9 @@ import { ADDRESS_LEAVES_WITHIN_MS } from "../../protocols/listen-pause.js";
 import type { Clock, Log, Scheduler } from "../../runtime/api.js";
 import { sleep } from "../../runtime/wait.js";
 import type { ClientListener } from "./client-listener.js";
-import { type AddressHost, PRIORITY } from "./host.js";
+import type { AddressHost } from "./host.js";
 import type { AddressPlan } from "./plan.js";
+import { plannedPriority, PRIORITY, singlePriority, type Standing } from "./priority.js";
 
 /** How often a node looks whether an address has left. */
 const LOOK_MS = 50;
@@ -13,12 +14,11 @@ export interface HolderParts {
   readonly node: string;
   readonly addresses: readonly string[];
   readonly runtime: { scheduler: Scheduler; clock: Pick<Clock, "monotonicMs">; log: Pick<Log, "info"> };
-  readonly host: AddressHost;
+  readonly host: Pick<AddressHost, "addresses" | "setPriority">;
   readonly listeners: readonly ClientListener[];
   readonly protocols: readonly Pick<Protocol, "release">[];
   plan(): Pick<AddressPlan, "nodeOf" | "standbyOf">;
-  /** Whether other members hear this node, and the own one does not. */
-  isCutOffFrom(node: string): boolean;
+  standing(): Standing;
 }
 
 /** Gives keepalived this host's priorities from the plan, and ends the connections to an address before it lets that go. */
@@ -39,6 +39,7 @@ export class AddressHolder {
   /** One change of the plan causes one handover: if keepalived leaves the address here, its clients are not disturbed again. */
   follow(): Promise<void> {
     const { node, addresses } = this.parts;
+    if (addresses.length === 1) return this.apply();
     const plan = this.parts.plan();
     for (const address of addresses) {
       const to = plan.nodeOf(address);
@@ -83,27 +84,36 @@ export class AddressHolder {
       const { host, listeners } = this.parts;
       const open =
         this.handovers.size === 0 ? null : host.addresses()?.filter((ip) => !this.isHandingOver(ip));
+      const standing = this.parts.standing();
       const results = await Promise.allSettled([
         ...listeners.map((listener) => listener.restrictTo(open ?? null)),
-        ...this.parts.addresses.map((address) => this.setPriority(address)),
+        ...this.parts.addresses.map((address) =>
+          this.setPriority(address, this.priorityOf(address, standing)),
+        ),
       ]);
       this.problem = String(results.find((result) => result.status === "rejected")?.reason ?? "");
     }));
   }
 
-  private async setPriority(address: string): Promise<void> {
-    const priority = this.priorityOf(address);
+  private async setPriority(address: string, priority: number): Promise<void> {
     if (priority === this.priorities.get(address)) return;
     await this.parts.host.setPriority(address, priority);
     this.priorities.set(address, priority);
   }
 
-  private priorityOf(address: string): number {
-    const { node } = this.parts;
-    if (this.planned.get(address) === node || this.handovers.get(address) === "closing")
-      return PRIORITY.planned;
-    // keepalived does not hear that host's advertisements either, and would take the address at any priority.
-    if (this.parts.isCutOffFrom(this.planned.get(address) ?? "")) return PRIORITY.never;
-    return this.parts.plan().standbyOf(address) === node ? PRIORITY.standby : PRIORITY.other;
+  /**
+   * A host that wakes up advertises the priority that it had, and VRRP breaks a tie by the hosts' addresses. So a holder adds one for
+   * each node that is down, which the sleeper has not done for itself.
+   */
+  private priorityOf(address: string, standing: Standing): number {
+    const { node, addresses } = this.parts;
+    const isClosing = this.handovers.get(address) === "closing";
+    const planned = isClosing ? node : (this.planned.get(address) ?? "");
+    const priority =
+      addresses.length === 1
+        ? singlePriority(standing)
+        : plannedPriority(standing, planned, this.parts.plan().standbyOf(address));
+    const lead = standing.down.length;
+    return lead > 0 && priority !== PRIORITY.never && this.holds(address) ? priority + lead : priority;
   }
 }

@@ -26,11 +26,15 @@ function addressesOf({ labels }: v1.INodeRecord): string[] {
 /** The plan as the state has it now, and the moves that would improve it. */
 export class AddressPlan {
   private readonly placement: Placement;
-  private readonly nodes: readonly v1.INodeRecord[];
-  private readonly up: readonly v1.INodeRecord[];
+  readonly nodes: readonly v1.INodeRecord[];
+  readonly up: readonly v1.INodeRecord[];
   private readonly haveAllRegistered: boolean;
 
-  constructor(state: Pick<StateView, "cluster" | "nodes" | "members">) {
+  /** `unreachable` are the nodes that have lost the clients' network. */
+  constructor(
+    state: Pick<StateView, "cluster" | "nodes" | "members">,
+    private readonly unreachable: readonly string[] = [],
+  ) {
     const members = new Set([...state.members()].map(({ name }) => name));
     this.placement = new Map(state.cluster().virtualIps.map((ip) => [ip.address ?? "", ip.node ?? ""]));
     this.nodes = [...state.nodes()].filter(({ name, foreign }) => members.has(name) && !foreign);
@@ -56,7 +60,10 @@ export class AddressPlan {
 
   /** The nodes that may have an address. Cordoned ones count only if there is no other. */
   candidates(address: string, without = ""): string[] {
-    const able = this.up.filter((node) => node.name !== without && node.labels?.[LABEL + address]);
+    const able = this.up.filter(
+      ({ name, labels }) =>
+        name !== without && !this.unreachable.includes(name ?? "") && labels?.[LABEL + address],
+    );
     const open = able.filter(({ cordoned, draining }) => !cordoned && !draining);
     return (open.length > 0 ? open : able).map(({ name }) => name ?? "").sort();
   }

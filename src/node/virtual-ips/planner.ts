@@ -4,6 +4,7 @@ import { supports } from "../../state/index.js";
 import { unknownName } from "../../wire/ambiguous.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
+import { Outages } from "./outages.js";
 import { AddressPlan, type Move } from "./plan.js";
 
 /** A host that keeps failing, or a rolling restart, should cause neither moves nor warnings. */
@@ -13,12 +14,20 @@ const LASTING_MS = 120_000;
 export class AddressPlanner {
   private imbalance = { moves: "[]", sinceMs: 0 };
   private isProposing = false;
+  private readonly outages: Outages;
 
   constructor(
     private readonly replica: Pick<Replica, "state" | "leader" | "propose" | "readBarrier">,
     private readonly clock: Pick<Clock, "monotonicMs">,
     private readonly balancesItself: boolean,
-  ) {}
+    private readonly unreachable: () => readonly string[] = () => [],
+  ) {
+    this.outages = new Outages(this.plan());
+  }
+
+  plan(): AddressPlan {
+    return new AddressPlan(this.replica.state, this.unreachable());
+  }
 
   get hasLastingImbalance(): boolean {
     return this.imbalance.moves !== "[]" && this.clock.monotonicMs() - this.imbalance.sinceMs >= LASTING_MS;
@@ -28,11 +37,16 @@ export class AddressPlanner {
   async review(): Promise<void> {
     const { replica } = this;
     if (!supports(replica.state.cluster(), "virtualIpPlan")) return;
-    const plan = new AddressPlan(replica.state);
+    const plan = this.plan();
     const balancing = plan.balance();
     if (JSON.stringify(balancing) !== this.imbalance.moves)
       this.imbalance = { moves: JSON.stringify(balancing), sinceMs: this.clock.monotonicMs() };
-    const moves = this.balancesItself && this.hasLastingImbalance ? balancing : plan.repairs();
+    this.outages.observe(plan, this.clock.monotonicMs());
+    if (balancing.length === 0) this.outages.isSpreadDue = false;
+    const moves =
+      this.outages.isSpreadDue || (this.balancesItself && this.hasLastingImbalance)
+        ? balancing
+        : plan.repairs();
     if (moves.length === 0 || !replica.leader().ready || this.isProposing) return;
     this.isProposing = true;
     await replica.propose({ moveVirtualIps: { moves } });
@@ -47,7 +61,7 @@ export class AddressPlanner {
       throw new HoldfastError(ErrorCode.NOT_SUPPORTED, "a member runs a version that cannot move addresses", {
         next: "holdfast status -o wide shows which; upgrade it",
       });
-    const plan = new AddressPlan(replica.state);
+    const plan = this.plan();
     if (plan.addresses.length === 0)
       throw new HoldfastError(
         ErrorCode.PRECONDITION_FAILED,
@@ -74,7 +88,7 @@ export class AddressPlanner {
     const names = [...this.replica.state.nodes()].map(({ name }) => name);
     if (!names.includes(to)) throw unknownName("node", to, names);
     if (!plan.candidates(address).includes(to)) {
-      const text = `${to} cannot take ${address}: it is down or cordoned, or its configuration lacks the address`;
+      const text = `${to} cannot take ${address}: it is down, cordoned or cut off from the clients, or its configuration lacks the address`;
       throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, text, { next: "holdfast nodes" });
     }
     const from = plan.nodeOf(address);

@@ -1,15 +1,18 @@
 import type { Replica } from "../../replica/api.js";
 import { every } from "../../runtime/wait.js";
 import { EventKind } from "../../state/index.js";
+import { parseAddress } from "../../wire/address.js";
 import type { v1 } from "../../wire/index.js";
 import type { NodeConfig } from "../config.js";
+import { ClientNetwork, PROBE_MS } from "./client-network.js";
 import { AddressHolder, type HolderParts } from "./holder.js";
-import { AddressPlan } from "./plan.js";
+import type { AddressHost } from "./host.js";
 import { AddressPlanner } from "./planner.js";
+import type { Standing } from "./priority.js";
 
 /** For what has no event, such as the start of a fence or a new leader. */
 const LOOK_MS = 250;
-/** At a node without several addresses, which is rarely in a cluster with a plan. */
+/** At a node without virtual IPs, which is rarely in a cluster with a plan. */
 const IDLE_LOOK_MS = 2_000;
 const KINDS: ReadonlySet<unknown> = new Set([
   EventKind.virtualIp,
@@ -20,27 +23,55 @@ const KINDS: ReadonlySet<unknown> = new Set([
 export const virtualIpsIn = ({ virtualIp = [] }: Pick<NodeConfig, "virtualIp">): string[] =>
   [virtualIp].flat();
 
-interface Parts extends Pick<HolderParts, "runtime" | "host" | "listeners" | "protocols"> {
-  readonly config: Pick<NodeConfig, "name" | "virtualIp" | "balanceVirtualIps">;
+interface Parts extends Pick<HolderParts, "runtime" | "listeners" | "protocols"> {
+  readonly config: Pick<NodeConfig, "name" | "virtualIp" | "balanceVirtualIps" | "clientAddress" | "member">;
+  readonly host: AddressHost;
   readonly replica: Replica;
 }
 
-/** A node's part in the virtual IPs. With one, keepalived follows /readyz, and this class only reports whether the host has it. */
+/** A node's part in the virtual IPs. A single one has no plan: keepalived follows /readyz, unless a network fails. */
 export class VirtualIps {
   readonly planner: AddressPlanner;
   private readonly addresses: readonly string[];
-  private readonly holder: AddressHolder | null;
+  private readonly holder: AddressHolder | null = null;
+  /** Null if the clients are in the hosts' network. */
+  private readonly clients: ClientNetwork | null = null;
 
   constructor(private readonly parts: Parts) {
-    const { config, replica, runtime } = parts;
+    const { config, replica, runtime, host } = parts;
     const addresses = (this.addresses = virtualIpsIn(config));
-    const plan = () => new AddressPlan(replica.state);
-    const isCutOffFrom = (node: string) => replica.health().cutOffFrom.includes(node);
-    this.planner = new AddressPlanner(replica, runtime.clock, config.balanceVirtualIps === true);
-    this.holder =
-      addresses.length > 1
-        ? new AddressHolder({ ...parts, node: config.name, addresses, plan, isCutOffFrom })
-        : null;
+    const node = config.name;
+    const lost = () => this.clients?.faults.lost ?? [];
+    this.planner = new AddressPlanner(replica, runtime.clock, config.balanceVirtualIps === true, lost);
+    if (addresses.length === 0) return;
+    const address =
+      config.clientAddress ?? host.clientAddress(addresses, parseAddress(config.member.grpc)?.host ?? "");
+    if (address !== undefined) this.clients = new ClientNetwork({ node, address, replica, host });
+    this.holder = new AddressHolder({
+      ...parts,
+      node,
+      addresses,
+      plan: () => this.planner.plan(),
+      standing: () => this.standing(),
+    });
+  }
+
+  private standing(): Standing {
+    const { config, replica } = this.parts;
+    const [node, health, faults] = [config.name, replica.health(), this.clients?.faults];
+    const { isLeader, leaderId } = replica.leader();
+    const { nodes, up } = this.planner.plan();
+    const isVrrpApart = faults !== undefined && config.clientAddress === undefined;
+    return {
+      node,
+      cutOffFrom: (faults === undefined || isVrrpApart ? health : faults).cutOffFrom,
+      // The only voter serves without its learners.
+      isIsolated: health.isIsolated && !isLeader,
+      hasLostClients: faults?.lost.includes(node) === true,
+      isVrrpApart,
+      leader: [...replica.state.members()].find(({ raftId }) => raftId === leaderId)?.name ?? "",
+      down: nodes.filter((each) => each.name !== node && !up.includes(each)).map(({ name }) => name ?? ""),
+    };
   }
 
   /** Returns what stops it. A node without virtual IPs may lead, so each has a planner. */
@@ -54,7 +85,14 @@ export class VirtualIps {
     const stopEvents = replica.onEvents((events) => {
       if (events.some(({ kind }) => KINDS.has(kind))) runtime.scheduler.soon(() => void look());
     });
+    const { clients } = this;
+    const stopProbes = clients && every(runtime.scheduler, PROBE_MS, () => clients.round());
+    const stopReports = replica.onPeerFrame((from, { clientNetwork }) => {
+      if (clientNetwork) clients?.received(from, clientNetwork);
+    });
     return () => {
+      stopProbes?.();
+      stopReports();
       stopTimer();
       stopEvents();
     };
@@ -62,10 +100,10 @@ export class VirtualIps {
 
   /** Empty if the kernel does not tell which addresses the host has. */
   states() {
-    const { host, replica, listeners } = this.parts;
+    const { host, listeners } = this.parts;
     const own = this.addresses.length === 0 ? null : host.addresses();
     if (own === null) return [];
-    const plan = new AddressPlan(replica.state);
+    const plan = this.planner.plan();
     return this.addresses.map((address) => {
       const held = own.includes(address);
       const count = (name: string) =>
@@ -87,7 +125,7 @@ export class VirtualIps {
     const virtualIps = this.states();
     const [first] = virtualIps;
     if (first === undefined) return state;
-    const warnings = [...(state.warnings ?? [])];
+    const warnings = [...(state.warnings ?? []), ...(this.clients?.warnings() ?? [])];
     for (const { address, held, planned } of virtualIps)
       if (held && planned !== "" && planned !== state.name && !this.holder?.isHandingOver(address))
         warnings.push(

@@ -136,7 +136,9 @@ export class Guest {
   static async start(network: Network, options: GuestOptions): Promise<Guest> {
     const { kernel, name = "guest", address: given = "10.77.0.30", memoryMb = 1024 } = options;
     // With two networks it is a client.
-    const [address, card] = network.networks.includes("clients") ? [forClients(given), "eth1"] : [given, "eth0"];
+    const [address, card] = network.networks.includes("clients")
+      ? [forClients(given), "eth1"]
+      : [given, "eth0"];
     const directory = join(network.directory, name);
     for (const each of ["shared", "memory"]) mkdirSync(join(directory, each), { recursive: true });
     symlinkSync(await kernelDirectory(kernel), join(directory, "kernel"));
