@@ -129,6 +129,7 @@ const MAY_BLOCK = {
   "console/server.ts": "readFileSync",
   "watchdog/link.ts": "rmSync",
   "watchdog/protocol.ts": "openSync",
+  "node/configured-fence.ts": "existsSync",
   "node/data-directory.ts": "all",
   "node/open-storage.ts": "existsSync",
   "node/open-users.ts": "chmodSync statSync",

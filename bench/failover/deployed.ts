@@ -1,5 +1,5 @@
 /** How long writing clients wait in a cluster that was set up by the manual, on each shared storage. Environment: KILLS (of each fault: 4). */
-import { Deployment } from "../../test/lab/deployment.js";
+import { Deployment, NO_REST } from "../../test/lab/deployment.js";
 import { missing } from "../../test/lab/lab.js";
 import { hostDies, KINDS, processIsKilled, sceneOf } from "../../test/shared-storage/failures.js";
 import { publish } from "../markdown.js";
@@ -18,7 +18,7 @@ for (const [storage, name] of STORAGES) {
   if (why !== null) throw new Error(`${name} cannot be measured: ${why}`);
   const site = await Deployment.create({ storage });
   try {
-    await site.setUp();
+    await site.setUp(NO_REST);
     for (const [fault, strike] of Object.entries(FAULTS))
       for (let run = 0; run < runs; run++) {
         const { clientsMs } = await strike(site, await sceneOf(site, run % 2 === 1));

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Deployment } from "../../test/lab/deployment.js";
+import { Deployment, NO_REST } from "../../test/lab/deployment.js";
 import { hostDies, KINDS, sceneOf } from "../../test/shared-storage/failures.js";
 import { moveMdsTo, moveVirtualIpTo } from "../../test/shared-storage/same-hosts/placement.js";
 import { Lab, type LabOptions } from "../../test/lab/lab.js";
@@ -51,7 +51,7 @@ async function holdfastSeconds(): Promise<number> {
   try {
     const [, , victim = assert.fail()] = site.hosts;
     await moveMdsTo(site, victim);
-    await site.setUp();
+    await site.setUp(NO_REST);
     await moveVirtualIpTo(site, victim);
     const scene = await sceneOf(site, false);
     assert.equal(scene.victim.name, victim.name);

@@ -30,7 +30,8 @@ const REVOKED_REPEAT_MS = 100;
 const LASTING_LEASES = 4;
 
 /** What a coordinator is made of. */
-export interface CoordinatorDeps extends Pick<FencingHost, "fence" | "fenceBegan" | "unfence" | "stopOwn"> {
+export interface CoordinatorDeps
+  extends Pick<FencingHost, "fence" | "fenceBegan" | "unfence" | "stopOwn" | "lacksMount"> {
   readonly runtime: Runtime;
   readonly replica: Replica;
   readonly config: CoordinatorConfig;
@@ -117,6 +118,7 @@ export class Coordinator {
       replica.onPeerFrame((from, frame) => {
         if (!frame.leaseRevoked) return;
         if (frame.leaseRevoked.stop) return this.fencing.received(from, frame.leaseRevoked);
+        this.fencing.noteMount(from, frame.leaseRevoked);
         this.detector.revoked(from, frame.leaseRevoked);
         this.ticker.hasten();
       }),
@@ -220,6 +222,7 @@ export class Coordinator {
         processEnded,
         leaseEpoch,
         heardAgain,
+        ...(this.fencing.lacksMount(this.config.raftId) && { lacksMount: true }),
       };
       // Kept here too: if this member is elected next, it has its own revocation at once.
       this.detector.revoked(this.config.raftId, leaseRevoked);

@@ -28,6 +28,8 @@ export interface FencingHost {
   readonly unfence?: Unfence | undefined;
   /** Absent: this member answers no request to stop. */
   readonly stopOwn?: StopOwn | undefined;
+  /** True while this member's own mount is known to be missing or evicted. */
+  readonly lacksMount?: (() => boolean) | undefined;
 }
 
 /** An incarnation that a majority of coordinators has revoked. */
@@ -91,8 +93,21 @@ export class Fencing {
   private readonly failures = new Map<string, { readonly incarnation: number; readonly why: string }>();
   /** By node: the latest incarnation for which `fenceBegan` was called. */
   private readonly announced = new Map<string, number>();
+  /** Members whose latest revocation said that they have no mount. */
+  private readonly unmounted = new Set<number>();
 
   constructor(private readonly host: FencingHost) {}
+
+  noteMount(from: number, { lacksMount }: v1.ILeaseRevoked): void {
+    if (lacksMount) this.unmounted.add(from);
+    else this.unmounted.delete(from);
+  }
+
+  lacksMount(member: number): boolean {
+    return member === this.host.config.raftId
+      ? (this.host.lacksMount?.() ?? false)
+      : this.unmounted.has(member);
+  }
 
   /** A request to stop, or the response to one. */
   received(from: number, message: v1.ILeaseRevoked): void {
@@ -191,7 +206,7 @@ export class Fencing {
     if (!isStanding(this.host.replica.state, revoked)) return "wait";
     const inquiry = this.inquiry(node, incarnation);
     if (inquiry.stopped || this.hasLeft(node)) return "spare";
-    // The dead host's locks on the storage may be what stalls the others, so being alive is enough for them.
+    // The dead host's locks on the storage may be what stalls the others, so a live node with a mount is enough.
     if (this.isSilent(node, inquiry)) return this.hasLiveHeir(revoked) ? "fence" : "wait";
     return inquiry.draining >= DRAINING_ASKS && this.worksElsewhere(revoked) ? "fence" : "wait";
   }
@@ -216,7 +231,7 @@ export class Fencing {
   private hasLiveHeir({ node, revokers }: Revoked): boolean {
     const { replica, config, promises } = this.host;
     return [...replica.state.nodes()].some(({ name }) => {
-      if (name === node) return false;
+      if (name === node || this.lacksMount(this.memberId(name))) return false;
       const silentMs = promises.silentMs(name) ?? Infinity;
       return name === config.name || revokers.has(this.memberId(name)) || silentMs <= config.leaseMs;
     });

@@ -136,6 +136,24 @@ class CephFence implements StorageFence {
     return [...new Set(clients.map(({ id }) => `client.${id}`))].join(", ");
   }
 
+  readonly ownClients = {
+    isEvicted: async (identity: string): Promise<boolean> => {
+      const { id, location } = await this.client(identity);
+      if (location === null || (await this.ceph.blocklistedUntil(location.address)) > 0) return true;
+      // The MDS's own entries expire after an hour. An MDS that is not active has not loaded its sessions.
+      const ranks = await this.ranksOf(location);
+      const areActive = ranks.length > 0 && ranks.every(({ mds }) => mds.state === "up:active");
+      return areActive && !(await this.hasSession(id, ranks));
+    },
+    // It does not extend an entry of the MDS: that needs a moment without one, in which old writes could land.
+    evict: async (identity: string): Promise<void> => {
+      const { id, location } = await this.client(identity);
+      if (location === null) return;
+      const [isListed, ranks] = await Promise.all([this.blocklist(location.address), this.ranksOf(location)]);
+      await (isListed ? this.untilNoSession(id, location, ranks) : this.evictByMds(id, location, ranks));
+    },
+  };
+
   private async ranksToAsk({ address }: Location, blocklisted: Promise<boolean>): Promise<Rank[]> {
     return (await this.markDown?.run(address, blocklisted)) ?? this.ceph.ranks();
   }

@@ -3,7 +3,7 @@ import { closeFd, O_PATH, openFd, statFd } from "../vfs/posix-calls.js";
 import type { Runtime } from "../runtime/index.js";
 import { sleep } from "../runtime/wait.js";
 import { errnoOf } from "../wire/errno.js";
-import type { StorageFence } from "./storage-fence.js";
+import { isSameClient, type StorageFence } from "./storage-fence.js";
 
 const LOOK_MS = 1_000;
 const EVICT_TRIES = 5;
@@ -26,8 +26,8 @@ export async function evictIfCrashed(
 ): Promise<void> {
   const fd = await openFd(mount.path, O_PATH | constants.O_DIRECTORY);
   try {
-    // The path may lead to another mount by now. The same mount's identity may have gained its address.
-    if (!`${await storage.identify(`/proc/self/fd/${fd}`, null)}/`.startsWith(`${mount.identity}/`)) return;
+    // The path may lead to another mount by now.
+    if (!isSameClient(await storage.identify(`/proc/self/fd/${fd}`, null), mount.identity)) return;
     for (let errno = ""; errno !== "ENOTCONN"; errno = await statFd(fd).then(() => "", errnoOf)) {
       if (!mount.isCurrent()) return;
       await sleep(scheduler, LOOK_MS, "routine");

@@ -11,12 +11,12 @@ export function labelOf({ kind }: StorageFence, share: string): string {
   return `fence.${kind}.${share}`;
 }
 
-/** The latest failover in which a node's mounts were evicted. */
-export function lastEviction(state: StateView, node: string): v1.IFailoverRecord | undefined {
+/** The failovers in which a node's mounts were evicted, the latest first. */
+export function evictionsOf(state: StateView, node: string): v1.IFailoverRecord[] {
   const evictions = [...state.failovers()].filter(
     ({ from, reason }) => from === node && reason.startsWith(EVICTED),
   );
-  return evictions.sort((a, b) => b.id - a.id)[0];
+  return evictions.sort((a, b) => b.id - a.id);
 }
 
 /** The leader's side of a built-in fence: it evicts what a node has registered, and nothing else. */
@@ -63,7 +63,7 @@ export class Evictions {
     return [...this.state().nodes()]
       .filter(({ name, status, incarnation, changedRevision }) => {
         if (status !== v1.NodeStatus.NODE_DOWN || this.readmitted.get(name) === incarnation) return false;
-        return lastEviction(this.state(), name)?.revision === changedRevision;
+        return evictionsOf(this.state(), name)[0]?.revision === changedRevision;
       })
       .map(
         ({ name }) =>

@@ -4,7 +4,7 @@
  */
 import { once } from "node:events";
 import { connect } from "node:net";
-import { text } from "node:stream/consumers";
+import { askUnit } from "./unit-request.js";
 
 export const MONITORS_UNIT = "holdfast-monitors.socket";
 const MONITORS_SOCKET = "/run/holdfast-monitors.sock";
@@ -36,9 +36,7 @@ export async function probeMonitorConnections(monitor: {
 }
 
 async function request(line: string): Promise<number> {
-  const connection = connect({ path: MONITORS_SOCKET, timeout: RESPONSE_WITHIN_MS });
-  connection.on("timeout", () => connection.destroy(new Error(`no response in ${RESPONSE_WITHIN_MS} ms`)));
-  const response = await text(connection.end(`${line}\n`)).catch((error: Error) => error.message);
+  const response = await askUnit(MONITORS_SOCKET, `${line}\n`, RESPONSE_WITHIN_MS);
   const count = /^closed (\d+)\n$/.exec(response)?.[1];
   if (count !== undefined) return Number(count);
   throw new Error(

@@ -7,7 +7,7 @@ import { limits } from "../wire/limits.js";
 import { quoted } from "../wire/shell.js";
 import { layoutLines } from "./colocation.js";
 import { evictIfCrashed } from "./crashed-mount.js";
-import { labelOf, lastEviction } from "./evictions.js";
+import { evictionsOf, labelOf } from "./evictions.js";
 import { type StorageFence, Unfenceable } from "./storage-fence.js";
 
 /** What the mounts of a node stand on. */
@@ -23,6 +23,8 @@ export interface OwnMountsEnv {
   /** The incarnation that serves or is about to; zero: none does, and the next registers with `labels`. */
   serving(): number;
   mountOf(path: string): Promise<Mount | null>;
+  /** Awaited before anything is served from a mount; if it rejects, nothing is. True: the host replaces this mount by itself. */
+  adopt(point: string, identity: string): Promise<boolean>;
 }
 
 const RETRY_MS = 200;
@@ -75,9 +77,10 @@ export class OwnMounts {
     const label = labelOf(storage, share);
     try {
       const identity = await storage.identify(path, mount);
+      const isAutomatic = await this.env.adopt(mount?.point ?? path, identity);
       const isNew = !this.isCurrent(identity);
       this.current.set(label, { identity, point: mount?.point ?? path });
-      if (isNew && storage.kind === "ceph") this.watch(path, identity);
+      if (isNew && !isAutomatic && storage.kind === "ceph") this.watch(path, identity);
       // Descriptors on a mount that was replaced can still write.
       const all = new Set([...(labels[label]?.split(" ") ?? []), identity]);
       while ([...all].join(" ").length > limits.labelBytesMax) all.delete([...all][0] ?? "");
@@ -102,17 +105,29 @@ export class OwnMounts {
     for (const [label, { identity }] of this.current) this.env.labels[label] = identity;
   }
 
-  /** For `status`. `isOut`: the node serves nothing at present. */
-  problems(isOut: boolean): string[] {
-    const { node, replica } = this.env;
+  /** The fence that has evicted this node's mounts since one of them last worked. */
+  get eviction(): v1.IFailoverRecord | undefined {
+    const [latest] = evictionsOf(this.env.replica.state, this.env.node);
+    return Number(latest?.revision ?? 0) > this.workedRevision ? latest : undefined;
+  }
+
+  /** The mounts on which this incarnation may have descriptors of a share. */
+  identitiesOf(share: string): string[] {
+    return this.env.labels[labelOf(this.env.storage, share)]?.split(" ") ?? [];
+  }
+
+  /** For `status`. `isOut`: the node serves nothing at present. `automatic`: a mount point that needs no operator. */
+  problems(isOut: boolean, automatic = ""): string[] {
+    const { node } = this.env;
     const problems = [...this.troubles.values()];
-    const eviction = isOut ? lastEviction(replica.state, node) : undefined;
-    if (Number(eviction?.revision ?? 0) <= this.workedRevision) return problems;
-    const points = new Set([...this.current.values()].map(({ point }) => quoted(point)));
+    const eviction = isOut ? this.eviction : undefined;
+    const manual = [...this.current.values()].filter(({ point }) => point !== automatic);
+    if (eviction === undefined || (automatic !== "" && manual.length === 0)) return problems;
+    const points = new Set(manual.map(({ point }) => quoted(point)));
     // With -f, calls that hang in the old mount end. The node waits for them before it serves again.
     const commands = [...points].map((point) => `umount -fl ${point}; mount ${point}`).join("; ");
     const cure = containerCure(node, process.env) ?? `on ${node}: ${commands || "mount -a"}`;
-    return [`its mount was evicted (failover ${eviction?.id}); ${cure}`, ...problems];
+    return [`its mount was evicted (failover ${eviction.id}); ${cure}`, ...problems];
   }
 
   private isCurrent(identity: string): boolean {

@@ -26,7 +26,18 @@ export interface StorageFence {
   evictionBegan?(identities: readonly string[]): void;
   /** For a fence that would keep the host's next mount out as well. */
   readonly readmit?: (identities: readonly string[]) => Promise<void>;
+  /** For a storage that distinguishes the mounts of one host: what a host may do to its own. */
+  readonly ownClients?: {
+    /** Whether the storage has ended this client's session, after a fence or by itself. */
+    isEvicted(identity: string): Promise<boolean>;
+    /** Like `evict`, but safe while another node serves the client's files already. */
+    evict(identity: string): Promise<unknown>;
+  };
 }
+
+/** A Ceph client's identity gains its address once the fence's key works. */
+export const isSameClient = (one: string, other: string): boolean =>
+  `${one}/`.startsWith(`${other}/`) || other.startsWith(`${one}/`);
 
 /** The mount works, but this fence could not evict it. */
 export class Unfenceable extends Error {}

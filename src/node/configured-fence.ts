@@ -1,3 +1,4 @@
+import { existsSync } from "node:fs";
 import { open, readFile } from "node:fs/promises";
 import { type Mount, mountWith } from "../vfs/shares/mounts.js";
 import { parseAddress } from "../wire/address.js";
@@ -6,6 +7,7 @@ import type { Finding } from "./preflight/share.js";
 import { cephFence } from "../fence/ceph.js";
 import { layoutLines } from "../fence/colocation.js";
 import { glusterFence } from "../fence/gluster.js";
+import { remountProblem } from "../fence/mount-point.js";
 import { type Run, runProgram } from "../fence/program.js";
 import type { StorageFence } from "../fence/storage-fence.js";
 
@@ -16,6 +18,20 @@ export function storageFenceOf(config: NodeConfig, run: Run): StorageFence | nul
   if (gluster === undefined) return null;
   const address = gluster.address ?? parseAddress(config.advertise.grpc)?.host ?? "";
   return glusterFence(gluster, address, run, commandTimeoutMs);
+}
+
+/** Whether this host should mount its storage again by itself. That needs systemd, which a container lacks. */
+export function wantsRemounts({ fence, roles }: NodeConfig): boolean {
+  const isWanted = (fence.ceph ?? fence.gluster) !== undefined && fence.remount !== false;
+  return isWanted && roles.includes("file-node") && existsSync("/run/systemd/system");
+}
+
+/** For `check host`. */
+export async function checkRemount(config: NodeConfig): Promise<Finding[]> {
+  if (!wantsRemounts(config)) return [];
+  const problem = await remountProblem(runProgram);
+  const text = problem || "systemd can mount the storage again";
+  return [{ check: "remount", result: problem === "" ? "ok" : "warn", text }];
 }
 
 /** The addresses or names of the cluster's hosts. */

@@ -5,12 +5,21 @@ import type { Replica } from "../replica/api.js";
 import type { Runtime } from "../runtime/index.js";
 import type { NodeConfig } from "./config.js";
 import { fenceCommand } from "../fence/command.js";
-import { hostsOf, mountOf, storageFenceOf } from "./configured-fence.js";
+import { hostsOf, mountOf, storageFenceOf, wantsRemounts } from "./configured-fence.js";
 import { Evictions } from "../fence/evictions.js";
 import { Launcher } from "../fence/launcher.js";
 import { OwnMounts } from "../fence/own-mounts.js";
 import { closeMonitorConnections } from "../fence/monitor-connections.js";
+import { configuredMountPoint, HostMountPoint, remountProblem } from "../fence/mount-point.js";
+import { Remounts } from "../fence/remounts.js";
+import { restReason } from "../fence/rest.js";
 import { isSilent } from "../fence/silence.js";
+import type { StorageFence } from "../fence/storage-fence.js";
+import { sleep } from "../runtime/wait.js";
+
+const RETRY_MS = 500;
+/** An upgrade installs the remount unit while the node runs. */
+const UNIT_CHECK_MS = 5_000;
 
 /** What a node's fence stands on. */
 interface FenceParts {
@@ -25,15 +34,28 @@ export function nodeFence(parts: FenceParts, labels: Record<string, string>): No
   return (command ?? ceph ?? gluster) === undefined ? null : new NodeFence(parts, labels);
 }
 
-/** See `nodeFence`. */
+/**
+ * Connects the parts of fencing in one node: the leader's evictions, the node's own mounts and their return, and the
+ * conditions under which its next incarnation may register.
+ */
 export class NodeFence {
-  readonly forCoordinator: Pick<CoordinatorDeps, "fence" | "fenceBegan" | "unfence" | "stopOwn">;
+  readonly forCoordinator: Pick<
+    CoordinatorDeps,
+    "fence" | "fenceBegan" | "unfence" | "stopOwn" | "lacksMount"
+  >;
   /** Null without the file node's role. */
   lease: LeaseKeeper | null = null;
   private readonly launcher = new Launcher();
   private readonly selfFence: SelfFence;
   private readonly evictions: Evictions | null;
   private readonly mounts: OwnMounts | null;
+  private readonly storage: StorageFence | null;
+  /** Null on a host that does not mount its storage again. */
+  private automatic: { readonly point: string; readonly remounts: Remounts } | null = null;
+  private remountWarning = "";
+  /** Failed fsyncs for which the storage has yet to confirm an eviction. */
+  private unexplainedSyncs = 0;
+  private isClosed = false;
 
   constructor(
     private readonly parts: FenceParts,
@@ -48,15 +70,62 @@ export class NodeFence {
     this.selfFence = selfFence;
     this.evictions = storage && new Evictions(storage, () => replica.state);
     const [node, hosts] = [config.name, hostsOf(config)];
+    const adopt = async (point: string, identity: string) => {
+      if (point !== this.automatic?.point) return false;
+      await this.automatic.remounts.adopt(identity);
+      return true;
+    };
+    this.storage = storage;
     this.mounts =
-      storage && new OwnMounts({ node, hosts, runtime, replica, storage, labels, serving, mountOf });
+      storage && new OwnMounts({ node, hosts, runtime, replica, storage, labels, serving, mountOf, adopt });
     const { command = [], commandTimeoutMs: timeoutMs } = config.fence;
     this.forCoordinator = {
       fence: this.evictions?.fence ?? fenceCommand({ command, timeoutMs, log: runtime.log, run }),
       fenceBegan: this.evictions?.began,
       unfence: this.evictions?.unfence,
       stopOwn: (incarnation) => selfFence.stop(incarnation),
+      lacksMount: () =>
+        this.automatic
+          ? this.automatic.remounts.cause !== ""
+          : this.isOut && this.mounts?.eviction !== undefined,
     };
+    if (storage !== null && wantsRemounts(config)) void this.startRemounts(storage);
+  }
+
+  private async startRemounts(storage: StorageFence): Promise<void> {
+    const { config, runtime } = this.parts;
+    for (; !this.isClosed; await sleep(runtime.scheduler, UNIT_CHECK_MS, "routine")) {
+      const point = await configuredMountPoint();
+      if (point !== "" && this.automatic === null) {
+        const remounts = new Remounts({
+          runtime,
+          storage,
+          point: await HostMountPoint.open(point, config.data, runtime),
+          isStalled: () => this.lease?.isStalled ?? false,
+          wasFenced: () => this.mounts?.eviction !== undefined,
+        });
+        this.automatic = { point, remounts };
+        if (this.isClosed) return remounts.stop();
+      }
+      this.remountWarning = await remountProblem(this.launcher.run);
+      if (this.remountWarning === "" && this.automatic !== null) return;
+    }
+  }
+
+  /**
+   * An fsync on a share has failed with EIO, and `exit` ends the process. Linux's CephFS client also returns that after an
+   * eviction, which must not cost the node its vote. So on CephFS only the incarnation ends, until Ceph has said which it is.
+   */
+  async syncFailed(share: string, exit: () => void): Promise<void> {
+    const clients = this.storage?.ownClients;
+    const identities = this.mounts?.identitiesOf(share) ?? [];
+    if (clients === undefined) return exit();
+    this.unexplainedSyncs++;
+    this.lease?.remounted();
+    for (; !this.isClosed; await sleep(this.parts.runtime.scheduler, RETRY_MS)) {
+      const evicted = await Promise.all(identities.map((each) => clients.isEvicted(each))).catch(() => null);
+      if (evicted !== null) return evicted.includes(true) ? void this.unexplainedSyncs-- : exit();
+    }
   }
 
   /** For the gates of the shares to count in. */
@@ -69,20 +138,42 @@ export class NodeFence {
   }
 
   async beforeNextIncarnation(): Promise<void> {
-    await this.selfFence.beforeNextIncarnation();
+    for (; ; await sleep(this.parts.runtime.scheduler, RETRY_MS)) {
+      await this.selfFence.beforeNextIncarnation();
+      if (this.unexplainedSyncs === 0 && this.rest === "") break;
+      if (this.isClosed) throw new Error("the node is stopping");
+    }
     this.mounts?.nextIncarnation();
   }
 
   /** For `status`. */
   problems(): string[] {
-    const isOut = this.lease !== null && this.lease.leftMs() <= 0 && this.lease.withheld !== "";
+    const { cause = "", failure = "" } = this.automatic?.remounts ?? {};
+    const remount = cause && `${cause}; the host mounts it again${failure && `, so far in vain: ${failure}`}`;
+    const automatic = this.remountWarning === "" ? this.automatic?.point : "";
     const ofOthers = this.parts.replica.leader().isLeader ? this.evictions?.problems() : undefined;
-    return [...(this.mounts?.problems(isOut) ?? []), ...(ofOthers ?? [])];
+    return [
+      remount,
+      this.rest,
+      ...(this.mounts?.problems(this.isOut, automatic) ?? []),
+      ...(ofOthers ?? []),
+    ].filter(Boolean);
+  }
+
+  private get isOut(): boolean {
+    return this.lease !== null && this.lease.leftMs() <= 0 && this.lease.withheld !== "";
+  }
+
+  /** A host that an operator has mounted again does not rest. */
+  private get rest(): string {
+    const { config, runtime, replica } = this.parts;
+    if (this.automatic === null) return "";
+    return restReason(replica.state, config.name, config.fence.restMs, runtime.clock.wallMs());
   }
 
   /** For `status` too, but the node is healthy all the same. */
   warnings(): readonly string[] {
-    return this.mounts?.warnings ?? [];
+    return [...(this.mounts?.warnings ?? []), this.remountWarning].filter(Boolean);
   }
 
   notes(): readonly string[] {
@@ -90,6 +181,8 @@ export class NodeFence {
   }
 
   close(): void {
+    this.isClosed = true;
+    this.automatic?.remounts.stop();
     this.selfFence.close();
     this.launcher.close();
   }

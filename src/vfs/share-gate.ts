@@ -146,6 +146,9 @@ class ShareGate {
       return await use(start?.open?.vfs ?? root.vfs, root);
     } catch (error) {
       if (error instanceof HoldfastError && mayBeOfMount(error)) await this.checkMount();
+      // A failed fsync ends the incarnation, and the client repeats its call at the next owner.
+      if (error instanceof HoldfastError && error.code === ErrorCode.STORAGE_FAILED)
+        this.checkLease(call.path, node?.lease.incarnation);
       throw error;
     } finally {
       retained?.release();

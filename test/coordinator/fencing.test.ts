@@ -12,7 +12,7 @@ const NAMES = ["n1", "n2", "n3"];
 async function setup(storageRecoveryMs = 0) {
   const announced: string[] = [];
   const [fenced, unfenced]: [string[], string[]] = [[], []];
-  const stopped = new Set<string>();
+  const [stopped, unmounted] = [new Set<string>(), new Set<string>()];
   const fence = { outcome: (): Promise<string> => Promise.resolve("off") };
   const house = await House.of(1, (id) => ({
     config: { ...coordinatorDefaults, raftId: id, name: `n${id}`, clusterId: "test", storageRecoveryMs },
@@ -23,6 +23,7 @@ async function setup(storageRecoveryMs = 0) {
     },
     unfence: async (node) => void unfenced.push(node),
     stopOwn: () => stopped.has(`n${id}`),
+    lacksMount: () => unmounted.has(`n${id}`),
   }));
   const { world } = house.cluster;
   for (const name of NAMES) await house.fileNode(name);
@@ -35,7 +36,21 @@ async function setup(storageRecoveryMs = 0) {
     house.silence(name);
     house.kill(Number(name.slice(1)));
   };
-  return { announced, house, world, leader, other, fenced, unfenced, stopped, fence, isDown, down, die };
+  return {
+    announced,
+    house,
+    world,
+    leader,
+    other,
+    fenced,
+    unfenced,
+    stopped,
+    unmounted,
+    fence,
+    isDown,
+    down,
+    die,
+  };
 }
 
 describe("a fence", () => {
@@ -116,6 +131,17 @@ describe("a fence", () => {
     house.kill(raftId);
     await house.cluster.world.pass(20_000);
     assert.deepEqual(fenced, []);
+  });
+
+  it("spares the last host with a mount, until another has mounted again", async () => {
+    const { world, leader, other, fenced, unmounted, down, die } = await setup();
+    const third = NAMES.find((name) => name !== leader && name !== other) ?? "";
+    unmounted.add(leader).add(third);
+    die(other);
+    await world.pass(20_000);
+    assert.deepEqual(fenced, []);
+    unmounted.delete(third);
+    await down(other);
   });
 
   it("keeps the next incarnation out while it runs", async () => {

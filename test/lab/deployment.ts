@@ -1,4 +1,4 @@
-import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseDocument } from "yaml";
 import type { ClientTls } from "../../src/client/options.js";
@@ -19,6 +19,8 @@ import { outputOf, WITHIN_MS } from "./processes.js";
 import type { Servers } from "./storage.js";
 
 export const MOUNT = "/srv/holdfast";
+/** For a test that fences one host again and again, to time the failovers. */
+export const NO_REST = { "settings.fence.restMs": 0 };
 const STORAGE_HOSTS = Object.entries({ storage: ADDRESSES.storage, ...MORE_STORAGE });
 
 export interface DeploymentOptions extends NetworkOptions {
@@ -45,7 +47,7 @@ export class Deployment {
     readonly operator: Host,
     /** A test that replaces a host changes this. */
     public hosts: Host[],
-    private readonly servers: Servers,
+    readonly servers: Servers,
   ) {}
 
   /** The storage runs, and the program is installed. Nothing is mounted. */
@@ -145,19 +147,19 @@ export class Deployment {
   async setUp(edits: Readonly<Record<string, unknown>> = {}): Promise<void> {
     const isCeph = this.options.storage === "ceph";
     if (!isCeph) await this.joinGlusterPool();
-    else
-      for (const host of this.hosts)
-        appendFileSync(host.path("/etc/fstab"), `none ${MOUNT} fuse.ceph ceph.id=${host.name},_netdev 0 0\n`);
     await Promise.all(this.hosts.map((host) => (isCeph ? this.mountCeph(host) : this.mountGluster(host))));
     await this.init();
-    if (Object.keys(edits).length > 0) {
-      const file = this.operator.path("/root/holdfast-cluster/cluster.yaml");
-      const plan = parseDocument(readFileSync(file, "utf8"));
-      for (const [path, value] of Object.entries(edits)) plan.setIn(path.split("."), value);
-      writeFileSync(file, String(plan));
-      await must(this.operator, "holdfast init --refresh");
-    }
+    if (Object.keys(edits).length > 0) await this.edit(edits);
     await this.install();
+  }
+
+  /** Changes cluster.yaml, and makes the bundles again. */
+  async edit(edits: Readonly<Record<string, unknown>>): Promise<void> {
+    const file = this.operator.path("/root/holdfast-cluster/cluster.yaml");
+    const plan = parseDocument(readFileSync(file, "utf8"));
+    for (const [path, value] of Object.entries(edits)) plan.setIn(path.split("."), value);
+    writeFileSync(file, String(plan));
+    await must(this.operator, "holdfast init --refresh");
   }
 
   async moveLeaderTo({ name }: Host): Promise<void> {

@@ -1,6 +1,7 @@
 #!/bin/bash
 # Stands in for systemctl on a host of the lab, which has no first process of its own. It runs a unit's ExecStart as its User, with
-# the capability that it names, and restarts nothing. For NAME.socket it runs NAME@.service at each connection.
+# the capability that it names, and restarts nothing. For NAME.socket it runs NAME@.service at each connection. NAME.mount
+# is a line of /etc/fstab.
 set -u
 state=/run/systemd/system
 verb=$1
@@ -15,7 +16,7 @@ start() {
   local command="keepalived --dont-fork --log-console --vrrp" capabilities=-all socket=
   if [ "$unit" = glusterd ]; then
     command="glusterd --no-daemon"
-  elif [ "$unit" = holdfast-nfs ]; then
+  elif [[ $unit = holdfast-nfs || $unit = holdfast-remount.socket ]]; then
     command=$(setting ExecStart)
   elif [ "$unit" != keepalived ]; then
     capabilities+=$(setting AmbientCapabilities | sed 's/CAP_\(.*\)/,+\L\1/')
@@ -37,6 +38,16 @@ start() {
 for word; do
   [[ $word = --* ]] && continue
   unit=${word%.service}
+  if [[ $unit = *.mount ]]; then
+    point=$(systemd-escape --unescape --path "${unit%.mount}")
+    case $verb in
+      cat) awk -v point="$point" '$2 == point { print "Type=" $3 }' /etc/fstab | grep . ;;
+      # A second start joins the first.
+      start) setsid --wait flock --close "$state/$unit.lock" sh -c 'grep -q " $0 " /proc/self/mounts || timeout 90 mount "$0"' \
+        "$point" </dev/null >>/var/log/mount.log 2>&1 ;;
+    esac || exit
+    continue
+  fi
   case $verb in
     enable) touch "$state/$unit.enabled" ;;
     disable) rm -f "$state/$unit.enabled" && { [ "$1" != --now ] || stop; } ;;

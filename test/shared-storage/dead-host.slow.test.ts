@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { must, shell } from "../lab/bare-hosts.js";
-import { type Deployment, MOUNT } from "../lab/deployment.js";
+import { type Deployment, MOUNT, NO_REST } from "../lab/deployment.js";
 import type { Host } from "../lab/host.js";
 import { useDeployment } from "../lab/mocha.js";
 import { WITHIN_MS } from "../lab/processes.js";
@@ -67,6 +67,7 @@ async function setUpGlusterAfterMistakes(site: Deployment): Promise<void> {
     assert.deepEqual([code, (await shell(n1, "test -e /etc/holdfast || id holdfast")).code], [5, 1]);
   };
   await site.init();
+  await site.edit(NO_REST);
   await must(site.operator, `scp -r holdfast-cluster/n1 root@${n1.address}:`);
   await site.quietly(n1, `mkdir ${MOUNT}; mount -t glusterfs 10.77.0.20:/shares ${MOUNT}`);
   await rejected(/needs glusterd on this host.* Next: follow docs\/operating\/glusterfs\.md/);
@@ -86,7 +87,7 @@ for (const storage of ["ceph", "gluster"] as const)
       if (storage === "gluster") await setUpGlusterAfterMistakes(site());
       else {
         await must(site().operator, "ceph config set mon mon_osd_blocklist_default_expire 2");
-        await site().setUp();
+        await site().setUp(NO_REST);
       }
       for (const host of site().hosts) {
         await until(`${host.name} has checked it`, WITHIN_MS, () =>

@@ -64,7 +64,7 @@ describe("the deployment page, from the Debian package on CephFS", function () {
       "holdfast init --refresh; for n in n1 n2; do scp -r holdfast-cluster/$n root@10.77.0.1:; done",
     );
     await must(n1, "mkdir /srv/holdfast");
-    const before = await must(n1, FINGERPRINT);
+    let before = await must(n1, FINGERPRINT);
     const rejected = async (host: Host, command: string, why: RegExp) => {
       const { code, stdout, stderr } = await shell(host, command);
       assert.deepEqual([code, stdout], [5, ""], stderr);
@@ -77,7 +77,9 @@ describe("the deployment page, from the Debian package on CephFS", function () {
     );
     await rejected(n1, "holdfast install n2", /is for n2 .* this host is n1/);
     await rejected(n1, "holdfast install n1", /not shared storage/);
+    assert.equal(await must(n1, FINGERPRINT), before);
     await Promise.all(hosts.map(prepare));
+    before = await must(n1, FINGERPRINT);
     const install =
       'process.exit(child_process.spawnSync("holdfast", ["install", "n1"], { stdio: "inherit" }).status)';
     await rejected(

@@ -1,7 +1,7 @@
 /** A killed node and a dead host, in a cluster that was set up by the manual. */
 import assert from "node:assert/strict";
 import { PORTS } from "../lab/addresses.js";
-import { must, shell } from "../lab/bare-hosts.js";
+import { must } from "../lab/bare-hosts.js";
 import { type Deployment, MOUNT } from "../lab/deployment.js";
 import type { Host } from "../lab/host.js";
 import { WITHIN_MS } from "../lab/processes.js";
@@ -10,7 +10,7 @@ import { allWrite, assertStands, davClient, libraryClient, smbClient, Writer } f
 
 export const KINDS = ["library", "SMB", "WebDAV"] as const;
 export const NODE = /holdfast\.js node /;
-const MOUNT_PROCESS = new RegExp(`^\\S*(ceph-fuse|glusterfs) .*${MOUNT}`);
+export const MOUNT_PROCESS = new RegExp(`^\\S*(ceph-fuse|glusterfs) .*${MOUNT}`);
 
 interface Failover {
   readonly id: string;
@@ -71,7 +71,7 @@ export async function hostDies(site: Deployment, scene: Scene, meanwhile = async
   await meanwhile();
   await victim.cable("up");
   victim.thaw();
-  await mountAsAdvised(site, victim);
+  await site.untilHealthy();
   await assertStands(writers, grpcOf(victim), "a late write has landed", site.tls);
   assert.deepEqual(await close(site, scene), [victim.name]);
   return pause;
@@ -101,23 +101,6 @@ async function pauseOf(site: Deployment, { victim, other, writers, lastFailover 
   const clientsMs = writers.map(({ longestMs }) => Math.round(longestMs));
   if (process.env["VERBOSE"]) console.log(`      ${clientsMs.join(" ")} ${JSON.stringify(record)}`);
   return { clientsMs, record };
-}
-
-/** Runs the command that `status` prints. A GlusterFS mount that reconnects only after its host was let in again needs none. */
-export async function mountAsAdvised(site: Deployment, host: Host): Promise<void> {
-  const command = `umount -fl ${MOUNT}; mount ${MOUNT}`;
-  let isAdvised = false;
-  await until(`${host.name} serves again`, 2 * WITHIN_MS, async () => {
-    const { code, stdout } = await shell(site.operator, "holdfast status -o json");
-    const isMounted = async () =>
-      (await shell(host, `mountpoint -q ${MOUNT} && ls ${MOUNT}/demo`)).code === 0;
-    if (stdout.includes(`on ${host.name}: ${command}`) && !(isAdvised && (await isMounted()))) {
-      isAdvised = true;
-      await site.quietly(host, `set +e; ${command}`);
-    }
-    return code === 0;
-  });
-  assert.ok(isAdvised || site.options.storage === "gluster", "an evicted mount has worked again");
 }
 
 /** Closes the clients, and returns the nodes that were evicted meanwhile. */

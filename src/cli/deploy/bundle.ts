@@ -1,6 +1,7 @@
 import { posix } from "node:path";
 import { stringify } from "yaml";
 import { MONITORS_UNIT } from "../../fence/monitor-connections.js";
+import { REMOUNT_UNIT } from "../../fence/mount-point.js";
 import { isWithin } from "../../runtime/is-within.js";
 import { parseAddress } from "../../wire/address.js";
 import { KEEPALIVED_CONF, keepalivedConf } from "./keepalived.js";
@@ -19,6 +20,7 @@ export const FENCE_CONF = `${ETC}/fence/ceph.conf`;
 /** For `fence.ceph.markDown`: the units that close connections, and the only destinations that they accept. */
 export const MONITORS_UNITS = [MONITORS_UNIT, "holdfast-monitors@.service"] as const;
 export const MONITORS = `${ETC}/monitors`;
+export const REMOUNT_UNITS = [REMOUNT_UNIT, "holdfast-remount@.service"] as const;
 export const UNITS = ["holdfast.service", "holdfast-companion.service"] as const;
 
 const REWRITTEN =

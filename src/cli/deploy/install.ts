@@ -14,7 +14,7 @@ import { HOST_CONTEXT } from "../context-file.js";
 import { type CliContext, usageError } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { inOurWords } from "../node-config.js";
-import { ETC, FENCE_KEYRING, MONITORS_UNITS, namedFiles, TLS, UNITS } from "./bundle.js";
+import { ETC, FENCE_KEYRING, MONITORS_UNITS, namedFiles, REMOUNT_UNITS, TLS, UNITS } from "./bundle.js";
 import { monitorFiles } from "./ceph-setup.js";
 import {
   type Account,
@@ -43,11 +43,13 @@ import {
 import { completeKeepalived, KEEPALIVED_CONF, vrrpPeers, vrrpWarnings } from "./keepalived.js";
 import { NFS_RULE, NFS_UNIT } from "./nfs-rule.js";
 import { checked, type Site, siteSchema } from "./plan.js";
+import { remountFiles, remountService, warnOfRemounts } from "./remount-unit.js";
 import { openShares, shareDirectories } from "./share-directories.js";
 import { storageSettings } from "./storage-settings.js";
-import { template, unitWord, withLine } from "./template.js";
+import { template } from "./template.js";
 import { attempt, interfaceFor, requirePorts, unfit } from "./this-host.js";
 import { keepOriginalKeepalived } from "./uninstall-keepalived.js";
+import { turnOff, unitFor } from "./units.js";
 
 /** Options of `holdfast install`. */
 export interface InstallOptions {
@@ -55,6 +57,7 @@ export interface InstallOptions {
   readonly dryRun?: boolean;
   readonly overwrite?: boolean;
   readonly tuneStorage?: boolean;
+  readonly remountUnit?: boolean;
 }
 
 interface Bundle {
@@ -103,11 +106,14 @@ export async function install(context: CliContext, path: string, options: Instal
     ...files.changes,
     ...ofFence,
     ...settings.changes,
-    ...(writes(...[...UNITS, NFS_UNIT, ...MONITORS_UNITS].map(unitFile)) ? [systemctl("daemon-reload")] : []),
+    ...(writes(...[...UNITS, NFS_UNIT, ...MONITORS_UNITS, ...REMOUNT_UNITS].map(unitFile))
+      ? [systemctl("daemon-reload")]
+      : []),
     ...(config.nfs ? service(NFS_UNIT, writes(RULE, unitFile(NFS_UNIT)), "reload") : turnOff(NFS_UNIT)),
     ...(config.fence.ceph?.markDown
       ? service(MONITORS_UNIT, writes(unitFile(MONITORS_UNIT)))
       : turnOff(MONITORS_UNIT)),
+    ...remountService(config, writes),
     // It needs the node's ports.
     ...(isRunning ? [] : [checkHost(context, account)]),
     ...(isKeepalivedFirst ? ofKeepalived : []),
@@ -125,6 +131,8 @@ export async function install(context: CliContext, path: string, options: Instal
   // What is created here must be readable for the service user, whatever root's umask.
   process.umask(0o022);
   await applyAll(context, changes, options.dryRun ?? false, AGAIN);
+  // For a node that does not run, `check host` has said it.
+  if (isRunning && !options.dryRun) await warnOfRemounts(context, config);
   if (changes.length === 0) context.out(`${config.name} is installed and runs: nothing to change`);
   else if (options.dryRun)
     context.out(`Nothing was changed.${files.refusal ? " This needs --overwrite." : ""}`);
@@ -180,25 +188,12 @@ function filesOf(bundle: Bundle, account: Account): InstalledFile[] {
     ...(ceph?.markDown
       ? MONITORS_UNITS.map((unit) => text(unitFile(unit), unitFor(template(unit), account)))
       : []),
+    ...remountFiles(config, site.mount, account),
     ...(config.nfs === undefined
       ? []
       : [text(RULE, textOf(NFS_RULE)), text(unitFile(NFS_UNIT), textOf(NFS_UNIT))]),
     ...(site.virtualIp === undefined ? [] : [text(KEEPALIVED, keepalivedOf(bundle))]),
   ];
-}
-
-/** For a unit that the configuration no longer needs. */
-function turnOff(unit: string): Change[] {
-  return existsSync(unitFile(unit)) && isActive(unit) ? [systemctl("disable", "--now", unit)] : [];
-}
-
-/** Fills in what only the host knows: where Node.js and Holdfast are, and the account. */
-function unitFor(unit: string, { name, gid }: Account): string {
-  const text = unit
-    .replace("ExecStart=/usr/bin/node", () => `ExecStart=${unitWord(process.execPath)}`)
-    .replace(/ \/opt\/holdfast(\S+)/, (_, rest: string) => ` ${unitWord(PROGRAM + rest)}`)
-    .replace("file:///opt/holdfast", () => `file://${encodeURI(PROGRAM).replaceAll("%", "%%")}`);
-  return withLine(withLine(withLine(text, "SocketUser=", name), "User=", name), "Group=", String(gid));
 }
 
 function checkHost(context: CliContext, account: Account): Change {

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { HOST_CONTEXT } from "../context-file.js";
-import { ETC, FENCE_KEYRING, MONITORS_UNITS, TLS, UNITS } from "./bundle.js";
+import { ETC, FENCE_KEYRING, MONITORS_UNITS, REMOUNT_UNITS, TLS, UNITS } from "./bundle.js";
 import { type Change, file, type WantedFile } from "./changes.js";
 import { Checksums } from "./checksums.js";
 import { difference } from "./difference.js";
@@ -21,7 +21,7 @@ export const GLUSTERD_DROP_IN = unitFile("glusterd.service.d/holdfast-socket.con
  * the fence's, and those of an installation that has no checksums.
  */
 export function installedPaths(checksums: Checksums): string[] {
-  const units = [NFS_UNIT, ...MONITORS_UNITS, ...UNITS].map(unitFile);
+  const units = [NFS_UNIT, ...MONITORS_UNITS, ...REMOUNT_UNITS, ...UNITS].map(unitFile);
   const inEtc = [...Object.values(TLS), FENCE_KEYRING].map((name) => `${ETC}/${name}`);
   const others = [...checksums.names, ...inEtc, CONFIG, HOST_CONTEXT, RULE, KEEPALIVED, GLUSTERD_DROP_IN];
   return [...new Set(others.filter((path) => !units.includes(path))), ...units];

@@ -2,6 +2,7 @@ import { existsSync, lstatSync, mkdirSync, readdirSync, rmdirSync, rmSync, statS
 import { dirname, join } from "node:path";
 import { GLUSTERD_SOCKET } from "../../fence/glusterd.js";
 import { MONITORS_UNIT } from "../../fence/monitor-connections.js";
+import { REMOUNT_UNIT } from "../../fence/mount-point.js";
 import { isWithin } from "../../runtime/is-within.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
@@ -48,6 +49,7 @@ export async function uninstall(context: CliContext, dryRun: boolean): Promise<n
     ...(hasKeepalived ? stop(KEEPALIVED_UNIT, true) : []),
     ...stop(WATCHDOG_UNIT),
     ...stop(MONITORS_UNIT),
+    ...stop(REMOUNT_UNIT),
     // NFS clients need the rule until the virtual IP has moved.
     ...stop(NFS_UNIT),
     ...deleteNfsTable(),

@@ -148,6 +148,7 @@ async function instruct(context: CliContext, row: NodeRow): Promise<void> {
       "    systemctl stop holdfast-companion",
       "    apt install ./holdfast_*.deb   # or: npm install --global TARBALL",
       "    systemctl start holdfast holdfast-companion",
+      "    holdfast install --remount-unit",
       "  To change from the tarball to the Debian package, follow docs/operating/upgrades.md instead.",
     ].join("\n"),
   );

@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { parseDuration } from "../context.js";
+import { parseDuration, usageError } from "../context.js";
 import type { AddHostOptions } from "../deploy/add-host.js";
 import type { InitOptions } from "../deploy/init.js";
 import type { InstallOptions } from "../deploy/install.js";
@@ -102,7 +102,7 @@ export function addDeploy(program: Command): void {
         },
       ),
     );
-  addCommand(program, "install <bundle>", {
+  addCommand(program, "install [bundle]", {
     group: "Maintain",
     does: "Install a bundle on this host, and start its node, watchdog and keepalived",
     examples: ["holdfast install n1 --dry-run", "holdfast install n1"],
@@ -110,10 +110,15 @@ export function addDeploy(program: Command): void {
     .option("--dry-run", "only show the changes")
     .option("--overwrite", "also replace files that were edited by hand, keeping each as FILE.old")
     .option("--tune-storage", "also set the Ceph or GlusterFS options for storage on the cluster's own hosts")
+    .option("--remount-unit", "without a bundle: only install the unit that mounts the storage again")
     .option("--user <name>", "the service user; created if it does not exist", "holdfast")
     .action(
-      action<[string, InstallOptions]>(async (context, bundle, flags) => {
+      action<[string | undefined, InstallOptions]>(async (context, bundle, flags) => {
+        if ((bundle === undefined) !== Boolean(flags.remountUnit))
+          throw usageError("install takes either a bundle or --remount-unit", "holdfast install n1");
         requireNodeParts();
+        if (bundle === undefined)
+          return (await import("../deploy/remount-unit.js")).installRemountUnit(context, flags);
         return (await import("../deploy/install.js")).install(context, bundle, flags);
       }),
     );

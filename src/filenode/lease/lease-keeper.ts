@@ -160,6 +160,11 @@ export class LeaseKeeper implements NodeLease {
     return this.canaries.some((canary) => this.isUnfit(canary)) ? "a share does not answer" : "";
   }
 
+  /** Whether a share hangs or fails here, also if it does so at all nodes. */
+  get isStalled(): boolean {
+    return this.withheld !== "" || this.canaries.some((canary) => !canary.healthy);
+  }
+
   /** An incarnation that has served a share goes on until another node does better, also after a gap in its lease. */
   private isUnfit(canary: Canary): boolean {
     if (canary.isUntested && (this.renewing || canary.failure !== "")) return true;

@@ -7,7 +7,7 @@ import { parseAddress } from "../../wire/address.js";
 import { type ClockOffset, clockOffset, clockWarning } from "../../wire/clock-offset.js";
 import type { NodeConfig } from "../config.js";
 import { prepareDataDirectory } from "../data-directory.js";
-import { checkFence } from "../configured-fence.js";
+import { checkFence, checkRemount } from "../configured-fence.js";
 import { CLOCK_HEADER } from "../http-server.js";
 import { domainSettings } from "../open-users.js";
 import { checkDomain } from "./domain.js";
@@ -45,7 +45,12 @@ export async function checkHost(config: NodeConfig): Promise<Finding[]> {
   for (const member of config.cluster.members)
     if (member.name !== config.name) findings.push(await peer(member));
   for (const share of config.shares) findings.push(...(await checkShare(config, share)));
-  return [...findings, ...(await checkDomain(domainSettings(config))), ...(await checkFence(config))];
+  return [
+    ...findings,
+    ...(await checkDomain(domainSettings(config))),
+    ...(await checkFence(config)),
+    ...(await checkRemount(config)),
+  ];
 }
 
 const found = (check: string, result: Finding["result"], text: string): Finding => ({ check, result, text });

@@ -53,6 +53,19 @@ const fields = z.strictObject({
     .max(600_000)
     .default(10_000)
     .describe("Timeout of the command, or of one call of `ceph` or `gluster`."),
+  remount: z
+    .boolean()
+    .optional()
+    .describe(
+      "With `ceph` or `gluster`, a host mounts its storage again by itself, unless this is `false`. See [fencing](../operating/fencing.md#a-host-returns-by-itself).",
+    ),
+  restMs: z
+    .number()
+    .int()
+    .min(0)
+    .max(86_400_000)
+    .default(300_000)
+    .describe("How long such a host stays out after its third fence within an hour."),
   copyOnTakeover: z
     .boolean()
     .default(false)

@@ -17,6 +17,7 @@ import { supports } from "../../state/index.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { NodeConfig } from "../config.js";
+import type { NodeFence } from "../node-fence.js";
 import { NODE_EXIT, NodeExitError } from "../../runtime/exit-codes.js";
 import type { ServedShares } from "./served-shares.js";
 import type { Share } from "./share-catalog.js";
@@ -31,6 +32,7 @@ interface ShareParts {
   readonly config: NodeConfig;
   readonly runtime: Runtime;
   readonly replica: Replica;
+  readonly fence?: Pick<NodeFence, "syncFailed"> | null;
   fatal(error: NodeExitError): void;
   /** Awaited each time a share's path was opened, before anything is served from it: a fence has to know the mount. */
   opened?(share: string, path: string): Promise<void>;
@@ -63,7 +65,10 @@ export function monitorFactory(parts: ShareParts): (share: Share) => ShareMonito
         const vfs = await openShare(
           opened,
           runtime.random,
-          (error) => parts.fatal(shareFailure(name, path, error)),
+          (error) => {
+            const exit = () => parts.fatal(shareFailure(name, path, error));
+            void (parts.fence ? parts.fence.syncFailed(name, exit) : exit());
+          },
           isPortable,
         );
         try {

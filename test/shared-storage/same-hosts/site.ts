@@ -2,13 +2,13 @@ import assert from "node:assert/strict";
 import type { Session } from "../../../src/client/index.js";
 import { NFS_PORT, VIRTUAL_IP } from "../../lab/addresses.js";
 import { must, shell } from "../../lab/bare-hosts.js";
-import type { Deployment } from "../../lab/deployment.js";
+import { type Deployment, NO_REST } from "../../lab/deployment.js";
 import type { Guest } from "../../lab/guest/guest.js";
 import { mountNfs, nfsClientPrograms, startNfsClient } from "../../lab/guest/nfs-mount.js";
 import type { Host } from "../../lab/host.js";
 import { WITHIN_MS } from "../../lab/processes.js";
 import { until } from "../../until.js";
-import { grpcOf, mountAsAdvised } from "../failures.js";
+import { grpcOf } from "../failures.js";
 import { Job } from "../main-job/job.js";
 import { libraryClient } from "../main-job/library.js";
 import { nfsClient } from "../main-job/nfs.js";
@@ -62,7 +62,7 @@ export class JobSite {
   static async setUp(site: Deployment, edits: Record<string, unknown> = {}): Promise<JobSite> {
     const guest = await startNfsClient(site.network, 1);
     const exports = [{ from: guest.host.address, as: "user:anna" }];
-    await site.setUp({ "ports.nfs": NFS_PORT, "settings.shares.0.nfs": exports, ...edits });
+    await site.setUp({ "ports.nfs": NFS_PORT, "settings.shares.0.nfs": exports, ...NO_REST, ...edits });
     await mountNfs(guest, `${VIRTUAL_IP}:/demo`, POINT);
     return new JobSite(site, guest);
   }
@@ -102,7 +102,7 @@ export class JobSite {
     if (process.env["VERBOSE"]) console.log((await this.logs()).match(/^.*"warn".*\n/gm)?.join(""));
     await fault.end(victim);
     assert.deepEqual(await this.incarnationsBeside(victim), before, "a survivor has lost its lease");
-    await mountAsAdvised(site, victim);
+    await site.untilHealthy();
     await atEachNode(nodes, async (sessions) => {
       for (const session of sessions) await job.verify(session);
     });
