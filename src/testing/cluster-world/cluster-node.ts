@@ -272,6 +272,7 @@ export class ClusterNode {
       replica,
       config: { ...coordinatorDefaults, ...this.coordinatorConfig, raftId: id, name, clusterId: "sim" },
       ...(fences && { fence: (node) => fences.fence(this, node), stopOwn: (own) => selfFence.stop(own) }),
+      lacksMount: () => this.lacksMount(),
     });
     const { coordinator } = role;
     this.coordinator = coordinator;
@@ -306,6 +307,10 @@ export class ClusterNode {
       ...this.fileNodeOptions,
     });
     await this.serve(process, role, lease, fileNode);
+  }
+
+  protected lacksMount(): boolean {
+    return false;
   }
 
   /** Takes clients, and registers. */

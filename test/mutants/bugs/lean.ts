@@ -17,6 +17,16 @@ export const LEAN_BUGS = {
       ["coordinator/lease-promises.js", "reinstatable: true", "reinstatable: false"],
     ],
   },
+  remountWithoutEviction: {
+    rule: "fences",
+    breaks: "a host mounts again while the writes of its crashed mount can still land",
+    patches: [["fence/remounts.js", "await this.evict(client);", ";"]],
+  },
+  hungMountForced: {
+    rule: "fences",
+    breaks: "a host takes a mount that only hangs for one that has ended",
+    patches: [["fence/remounts.js", "await point.hasEnded()", "true"]],
+  },
   leaseWithoutBarrier: {
     rule: "F10",
     breaks: "a write at a node that has not heard of a lease yet never breaks it",

@@ -39,6 +39,15 @@ export const FAULTS = {
     fences.delayUs.set(node, 40_000);
     outages.begin("mount slow", [node], forUs, () => fences.delayUs.delete(node));
   },
+  brokenMount: ({ outages, fences }, node, forUs, prng) => {
+    const { used } = fences.hostOf(node);
+    const kind = prng.pick(["hung", "crashed", "evicted by the storage"]);
+    if (kind === "hung") used.hang();
+    else if (kind === "crashed") used.end();
+    else fences.evict(node, used);
+    // It never lasts: the host repairs the last two, and the fence world has mounts that stay hung.
+    outages.begin(`mount ${kind}`, [], 3 * forUs, () => used.resume());
+  },
   pause: ({ outages }, node, forUs) => {
     node.pause(true);
     outages.begin("process paused", [node], forUs, () => node.pause(false));

@@ -1,4 +1,5 @@
 import { exposuresOf } from "../../../src/access/exposure.js";
+import type { Remounts } from "../../../src/fence/remounts.js";
 import type { FileNodeImpl } from "../../../src/filenode/file-node.js";
 import type { LeaseKeeper } from "../../../src/filenode/lease/lease-keeper.js";
 import { optionsSchema } from "../../../src/node/options.js";
@@ -17,6 +18,7 @@ import { SimListener } from "../../../src/testing/cluster-world/sim-socket.js";
 import { smbSettings } from "../../../src/testing/cluster-world/smb-listener.js";
 import type { SimProcess, Simulation } from "../../../src/testing/sim/index.js";
 import type { JournalDisk } from "../../../src/testing/sim/journal-disk.js";
+import type { LeanWorld } from "./world.js";
 
 const OPTIONS = optionsSchema.parse({});
 const EXPOSURES = exposuresOf([{ name: "demo", nfs: [{ from: "192.0.2.0/24", as: "user:anna" }] }]);
@@ -37,6 +39,7 @@ function traceLog(sim: Simulation, node: string): Log {
 /** A node with the default options, the SMB and NFS servers, and a graceful stop. */
 export class LeanNode extends ClusterNode {
   declare disk: JournalDisk;
+  private remounts: Remounts | null = null;
   protected override readonly coordinatorConfig = coordinatorTimes(OPTIONS, true);
   protected override readonly fileNodeOptions = { exposures: EXPOSURES };
   protected override readonly log = traceLog(this.parts.sim, this.name);
@@ -47,12 +50,21 @@ export class LeanNode extends ClusterNode {
     return this.shutDown !== null && (this.lease?.leftMs() ?? 0) > 0;
   }
 
+  private get mounts() {
+    return (this.parts as LeanWorld).fences;
+  }
+
+  protected override lacksMount(): boolean {
+    return Boolean(this.remounts?.cause);
+  }
+
   protected override async serve(
     process: SimProcess,
     role: CoordinatorRole,
     lease: LeaseKeeper,
     fileNode: FileNodeImpl,
   ): Promise<void> {
+    this.remounts = this.mounts.remountsOf(this, role, lease);
     const [smb, nfs] = [new SimListener(), new SimListener()];
     const protocols = [
       smbProtocol({ ...smbWiring(role, fileNode), ...smbSettings(role.runtime) }, smb),
@@ -95,6 +107,9 @@ export class LeanNode extends ClusterNode {
 
   override crash(powerLost: boolean): void {
     this.shutDown = null;
+    // A process ends only when its calls have. A host boots before its storage, and so without a mount.
+    if (powerLost) this.mounts.hostOf(this).unmount();
+    else this.mounts.hostOf(this).used.resume();
     super.crash(powerLost);
   }
 

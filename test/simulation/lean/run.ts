@@ -21,6 +21,7 @@ export const LEAN_SITUATIONS = [
   "SMB client has its handle back",
   "append or write met a lock",
   "cache dropped",
+  "host mounted again by itself",
   "member replaced",
   "mount of a running node evicted",
   "read from a cache",
