@@ -3,6 +3,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { until } from "../until.js";
 import { ADDRESSES, NODE_NAMES } from "./addresses.js";
+import type { Host } from "./host.js";
 import type { Network } from "./network.js";
 import { WITHIN_MS } from "./processes.js";
 import type { Storage } from "./storage.js";
@@ -145,6 +146,12 @@ export function cephStorage(
       return host.daemon("mount", command);
     },
   };
+}
+
+/** After a boot of the server with this index. Its OSD needs `bluestore`. */
+export function startCephDaemons(server: Host, index: number): void {
+  for (const [kind, id = ""] of Object.entries({ mon: IDS[index], osd: String(index), mds: IDS[index] }))
+    server.daemon(kind, [`ceph-${kind}`, "-d", "-i", id]);
 }
 
 /** In a guest: the guest kernel's CephFS client on each host, for servers that `cephStorage` runs outside the guest. */

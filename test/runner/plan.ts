@@ -69,6 +69,7 @@ const TOLERANT = [
 const ALONE = [
   "shared-storage/partial-faults.slow",
   "shared-storage/dead-host.slow",
+  "shared-storage/three-pauses.slow",
   "kernel/failover.slow",
   "integration/flight-recorder",
 ];
