@@ -53,15 +53,15 @@ async function resolveOnce(
   const share = request.share ?? "";
   const asked = request.path ?? "";
   const { posix } = caller.session.record;
-  // A POSIX session has no streams, snapshots or case variants, and follows no link.
-  const features = posix ? {} : core.featuresOf(share);
+  // A POSIX session has no streams or case variants, and follows no link.
+  const features = core.featuresOf(share);
   const { file, stream } = parsePath(
     asked,
-    wanted.allowsStream ? features : copyOf(features, { streams: false }),
+    wanted.allowsStream && !posix ? features : copyOf(features, { streams: false }),
     !!wanted.allowsRoot,
   );
   const root = resolveShare(core, core.identityOf(caller.session), share, wanted.use);
-  if ((stream !== null || isInSnapshot(file)) && !core.has("streams"))
+  if ((stream !== null || isInSnapshot(file)) && !core.has(posix ? "posixSnapshots" : "streams"))
     throw notUpgraded(share, "streams or snapshots");
   if (isInSnapshot(file) && wanted.use === "write" && !wanted.opens) throw writeProtected(asked);
   const start = beside?.vfs ?? root;

@@ -135,6 +135,8 @@ const FEATURES = {
   reconnectAtSameNode: 12,
   /** Nodes mark a tree that has modes or ACLs, and keep the owner of a link, FIFO or socket beside it. */
   portableTrees: 12,
+  /** A POSIX session reads the storage's snapshots. */
+  posixSnapshots: 12,
   /** A parked append, truncation or overwrite raises its write barrier at its own node too. */
   parkedBarrierDrains: 12,
   /** The state checks an append against locks, and a lock waits for an effect in its range. */

@@ -9,7 +9,7 @@ import type { Vfs, VfsFile } from "./api.js";
 import { ensureEffectsDirectory, removeIfThere, unless } from "./names.js";
 import { EFFECTS_DIRECTORY } from "./paths.js";
 
-/** A name in a directory. */
+/** A name in a directory. In a snapshot, it is a path from the share's root. */
 export interface Entry {
   readonly directoryId: string;
   readonly name: string;

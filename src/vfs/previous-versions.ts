@@ -2,7 +2,9 @@
  * The storage's snapshots, read-only, as `.holdfast-snapshots/@GMT-YYYY.MM.DD-HH.MM.SS`. Holdfast makes none. A snapshot is open only
  * for the length of a call, so that the storage can destroy it.
  */
+import { hash } from "node:crypto";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import { idInSnapshot } from "../wire/file-ids.js";
 import { isInSnapshot, SNAPSHOTS } from "../wire/paths.js";
 import type { ListOptions, Vfs, VfsFile, VfsStat } from "./api.js";
 import { page } from "./sorted-parts.js";
@@ -82,17 +84,25 @@ export function writeProtected(path: string): HoldfastError {
   });
 }
 
-/** A file keeps its inode number in a snapshot, but shares no lock, lease or share mode with the live one. */
+/**
+ * Gives a file in a snapshot an identity of its own. With the live file's id it would share its locks, leases and share modes. With
+ * its inode number, `cp` would refuse to copy one over the other, and `diff` would take them for equal.
+ */
 function inSnapshot<S extends VfsStat | null>(path: string, stat: S): S {
   const [, token = ""] = path.split("/", 2);
   const link = stat?.link && {
     ...stat.link,
     target: [SNAPSHOTS, token, stat.link.target].filter(Boolean).join("/"),
   };
+  const posix = stat?.posix && {
+    ...stat.posix,
+    inode: stat.posix.inode ^ hash("sha256", token, "buffer").readBigUInt64BE(),
+  };
   return (
     stat && {
       ...stat,
-      fileId: stat.fileId.replace("-", `@${token.replace(/\D/g, "")}-`),
+      fileId: idInSnapshot(stat.fileId, token),
+      ...(posix && { posix }),
       ...(link && { link }),
     }
   );
@@ -100,13 +110,15 @@ function inSnapshot<S extends VfsStat | null>(path: string, stat: S): S {
 
 function readOnlyFile(path: string, file: VfsFile): VfsFile {
   const reject = () => Promise.reject(writeProtected(path));
+  const { sparse } = file;
   return {
     read: (offset, length) => file.read(offset, length),
+    sparse: sparse && { dataRanges: (within, limit) => sparse.dataRanges(within, limit), punchHole: reject },
     write: reject,
     truncate: reject,
     setAttributes: reject,
     sync: () => Promise.resolve(),
-    stat: async () => inSnapshot(path, await file.stat()),
+    stat: async (options) => inSnapshot(path, await file.stat(options)),
     close: () => file.close(),
   };
 }

@@ -6,3 +6,12 @@ export function withoutBirth(fileId: string): string {
   const cut = fileId.indexOf("-");
   return cut < 0 ? fileId : `${fileId.slice(0, cut)}-0`;
 }
+
+/** A file keeps its inode number in a snapshot, so its id there has the snapshot's time too. */
+export function idInSnapshot(fileId: string, token: string): string {
+  return fileId.replace("-", `@${token.replace(/\D/g, "")}-`);
+}
+
+export function isSnapshotId(fileId: string): boolean {
+  return fileId.includes("@");
+}

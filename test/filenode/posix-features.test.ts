@@ -249,7 +249,7 @@ describe("POSIX sessions and the features of others", () => {
       );
     for (const request of [
       { stat: at(".snap") },
-      { list: at(".holdfast-snapshots") },
+      { makeDirectory: at(".holdfast-snapshots/@GMT-2026.01.02-03.04.06") },
       { symlink: { ...at(".snap/l"), target: "x" } },
       { setAttributes: { ...at(".snap"), posix: { mode: 0o777 } } },
       { rename: { ...at("d"), targetPath: ".snap/2026-01-02-030405", replace: true } },

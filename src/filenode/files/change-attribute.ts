@@ -9,6 +9,7 @@ import { createHash } from "node:crypto";
 import type { Clock } from "../../runtime/api.js";
 import { settlesAt } from "../../vfs/posix-stat.js";
 import { fromBigInt, toBigInt, type v1 } from "../../wire/index.js";
+import { SNAPSHOTS } from "../../wire/paths.js";
 
 const NS_PER_MS = 1_000_000n;
 
@@ -29,10 +30,12 @@ export class ChangeAttributes {
     const beganNs = this.nowNs();
     return (infos) => {
       const unsettled = this.unsettled();
-      for (const { posix } of infos) {
+      for (const { path, posix } of infos) {
         if (!posix) continue;
         const settledNs = settlesAt(toBigInt(posix.changedNs));
-        posix.change = fromBigInt(settledNs <= beganNs ? settledNs : unsettled);
+        // No ctime tells that the storage has taken or destroyed a snapshot.
+        const isSettled = settledNs <= beganNs && path !== SNAPSHOTS;
+        posix.change = fromBigInt(isSettled ? settledNs : unsettled);
       }
     };
   }

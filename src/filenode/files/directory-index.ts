@@ -18,7 +18,7 @@ import { outcomeClassOf } from "../effects/outcome.js";
 import { isElsewhere, orIfMoved } from "./expected.js";
 
 const INDEX = `${EFFECTS_DIRECTORY}/directories`;
-/** An id may come from a client. */
+/** An id may come from a client. Those in snapshots do not match: nothing would ever remove their entries. */
 const FILE_ID = /^[0-9a-z-]{1,64}$/;
 const AT_ONCE = 8;
 const BARE = { bare: true };

@@ -1,3 +1,4 @@
+import { isSnapshotId } from "../../wire/file-ids.js";
 import type { v1 } from "../../wire/index.js";
 import type { Export } from "./exports.js";
 import { NfsError } from "./wire/status.js";
@@ -18,6 +19,10 @@ export interface ShareFile {
   handle?: v1.IHandleId | undefined;
 }
 
+export function isReadOnly(file: ShareFile): boolean {
+  return !!file.export.readOnly || isSnapshotId(file.fileId);
+}
+
 /** The read-only directory that lists the exports. */
 export const PSEUDO_ROOT = "pseudo root";
 
@@ -36,7 +41,7 @@ export function filehandleOf(file: NfsFile): Buffer {
 export function parseFilehandle(bytes: Buffer): { exportId: bigint; fileId: string } | typeof PSEUDO_ROOT {
   if (bytes[0] === FORMAT && bytes.length === 1) return PSEUDO_ROOT;
   const fileId = bytes.toString("latin1", HEAD);
-  if (bytes[0] !== FORMAT || bytes.length < HEAD || !/^[\w:-]*$/.test(fileId))
+  if (bytes[0] !== FORMAT || bytes.length < HEAD || !/^[\w:@-]*$/.test(fileId))
     throw new NfsError("BADHANDLE");
   return { exportId: bytes.readBigUInt64BE(1), fileId };
 }

@@ -3,7 +3,7 @@ import type { Entry } from "../../filenode/api.js";
 import { ErrorCode, HoldfastError, isTooLong } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
-import { baseName, parentOf } from "../../wire/paths.js";
+import { baseName, isInSnapshot, parentOf } from "../../wire/paths.js";
 import type { Directory } from "./change-info.js";
 import type { Compound } from "./compound.js";
 import type { ShareFile } from "./filehandles.js";
@@ -76,7 +76,7 @@ async function* entriesOf({ server }: Compound, file: ShareFile): AsyncGenerator
   for (const source of [server.paths.of(file)?.entries ?? [], recorded])
     for await (const entry of source) {
       const key = `${entry.directoryId}/${entry.name}`;
-      if (!seen.has(key) && isName(entry.name)) yield entry;
+      if (!seen.has(key) && (isName(entry.name) || isInSnapshot(entry.name))) yield entry;
       seen.add(key);
     }
 }
@@ -198,14 +198,12 @@ export function openedEntryOf(
   const { paths, node } = compound.server;
   // A stored response has nothing of the file but its id.
   const file = { export: directory.export, fileId: info.fileId ?? "", info: info.posix ? info : undefined };
-  const entry = { directoryId: directory.fileId, name };
+  const path = childPath(paths.of(directory)?.path ?? "", name);
+  // The directory index leaves snapshots out. Nothing moves in them, so the whole path is recorded, of a directory too.
+  const isIndexed = !isInSnapshot(path);
+  const entry = isIndexed ? { directoryId: directory.fileId, name } : { directoryId: "", name: path };
   const record = () => node.nameLogOf(file.export.share).append(file.fileId, entry);
-  paths.learn(
-    file,
-    childPath(paths.of(directory)?.path ?? "", name),
-    entry,
-    info.directory ? undefined : record,
-  );
+  paths.learn(file, path, entry, info.directory && isIndexed ? undefined : record);
   return file;
 }
 

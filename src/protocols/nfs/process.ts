@@ -2,7 +2,7 @@
 import { NFS_OPERATIONS, whoMay } from "../../access/table.js";
 import { limits } from "../../wire/limits.js";
 import type { Compound } from "./compound.js";
-import { PSEUDO_ROOT } from "./filehandles.js";
+import { isReadOnly, PSEUDO_ROOT } from "./filehandles.js";
 import { Unanswered } from "./model.js";
 import { OPERATIONS, STATUSES } from "./operations/index.js";
 import { checkResponse } from "./operations/sessions.js";
@@ -106,7 +106,8 @@ function authorize(compound: Compound, name: OpName): void {
   const { file, server, connection } = compound;
   if (file === PSEUDO_ROOT && who === "reader") return;
   if (file === PSEUDO_ROOT) throw new NfsError("ROFS");
-  const { share, principal, readOnly } = file.export;
+  const { share, principal } = file.export;
+  const readOnly = isReadOnly(file);
   const right = server.node.rightOf(principal, share);
   if ((who === "reader" && right !== "none") || (who === "writer" && right === "write" && !readOnly)) return;
   const action = name.toLowerCase().replace("_", "-");

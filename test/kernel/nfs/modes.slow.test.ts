@@ -67,6 +67,7 @@ describe("a share with modes, beside Linux itself", function () {
       shares: ["demo", "old"].map((name) => ({
         name,
         modes: true,
+        ...(name === "demo" && { snapshots: ".snap" }),
         nfs: [{ from: "10.77.0.0/24", squash: "none" }],
       })),
       // A loaded machine must not cost a node its lease, nor a host the virtual IP.
@@ -169,6 +170,32 @@ describe("a share with modes, beside Linux itself", function () {
       await script(guest, "stat -c '%a %u' copy copy/key", "/holdfast/demo/home"),
       "700 2001\n600 2001\n",
     );
+  });
+
+  it("a user copies her files out of a snapshot, which find does not enter, also after a kill", async () => {
+    const as = (uid: number) => `setpriv --reuid ${uid} --regid ${uid} --clear-groups`;
+    const run = (commands: string) => script(guest, commands, "/holdfast/demo");
+    await run("mkdir -m 700 anna; echo one >anna/kept; echo two >anna/deleted; chown -R 2001:2001 anna");
+    assert.equal(await run("ls .holdfast-snapshots"), "");
+    // Hard links have the live files' inode numbers, as a real snapshot has.
+    const take = 'cd "$0" && mkdir -p .snap/2026-01-31-2300 && cp -al anna .snap/2026-01-31-2300';
+    await lab().nodes[0].host.must(["sh", "-c", take, join(lab().mountPoint, "demo")]);
+    const old = ".holdfast-snapshots/*/anna";
+    assert.equal(await run(`rm anna/deleted; find . -maxdepth 4 -name deleted; ls ${old}`), "deleted\nkept\n");
+    assert.match(await run(`! ${as(2002)} cat ${old}/deleted 2>&1`), /Permission denied/);
+    assert.match(await run(`! ${as(2001)} touch ${old}/deleted 2>&1`), /Read-only file system/);
+
+    const node = await until("a host has the virtual IP", WITHIN_MS, () => lab().virtualIpOwner());
+    const copy = `cd /holdfast/demo/${old}; exec 3<kept; echo; read go; cat <&3; ${as(2001)} cp -p * /holdfast/demo/anna`;
+    const { stdio, result } = guest.spawn(["sh", "-ec", copy], { timeoutMs: 120_000 });
+    await Promise.race([once(stdio, "data"), result]);
+    await node.kill();
+    stdio.write("\n");
+    const { stdout, stderr } = await result;
+    node.start();
+    assert.deepEqual([stdout, stderr], ["\none\n", ""]);
+    assert.equal(await run("stat -c %u anna/deleted; cat anna/deleted"), "2001\ntwo\n");
+    await lab().untilReady();
   });
 
   it("qemu-img preallocates and maps a disk image, which is trimmed through a kill", async () => {

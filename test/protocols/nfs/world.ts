@@ -11,7 +11,7 @@ import { supports } from "../../../src/state/versions.js";
 import { memoryLog } from "../../../src/testing/memory-runtime.js";
 import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
 import { type MemoryFaults, MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
-import type { Vfs } from "../../../src/vfs/api.js";
+import type { ShareFeatures, Vfs } from "../../../src/vfs/api.js";
 import { limits } from "../../../src/wire/limits.js";
 import { quiet, type TestNode, World } from "../../filenode/world.js";
 import { smbServer } from "../smb/world.js";
@@ -65,10 +65,11 @@ export class NfsWorld extends World {
     this.exposures.set(name, new Exposure({ name, ...settings }));
   }
 
-  async boot(name: string, vfs?: Vfs): Promise<void> {
+  async boot(name: string, vfs?: Vfs, features: ShareFeatures = {}): Promise<void> {
     const otherShares = { other: new MemoryVfs(this.other, name) };
     const { node } = await this.start(name, {
       otherShares,
+      features,
       ...(vfs && { vfs }),
       faults: (...call) => this.storageFaults(...call, name),
       rights: (...asked) => this.rights(...asked),

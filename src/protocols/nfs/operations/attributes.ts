@@ -15,7 +15,7 @@ import {
   writeValues,
 } from "../attributes.js";
 import type { Compound, Operation } from "../compound.js";
-import { type NfsFile, PSEUDO_ROOT, type ShareFile } from "../filehandles.js";
+import { isReadOnly, type NfsFile, PSEUDO_ROOT, type ShareFile } from "../filehandles.js";
 import { atPath, directoryOf, infoOf, sizeAndTimesOf, statOf } from "../files.js";
 import { digestOf } from "../ids.js";
 import { NfsError } from "../wire/status.js";
@@ -94,7 +94,7 @@ export const accessOf: Operation = async (compound, args, result) => {
           compound.server.node.aclMode(file.export.share) === "modes",
         );
   const barred =
-    file !== PSEUDO_ROOT && file.export.readOnly ? ACCESS4_MODIFY | ACCESS4_EXTEND | ACCESS4_DELETE : 0;
+    file !== PSEUDO_ROOT && isReadOnly(file) ? ACCESS4_MODIFY | ACCESS4_EXTEND | ACCESS4_DELETE : 0;
   result.u32(asked).u32(asked & granted & ~barred);
 };
 

@@ -5,7 +5,7 @@ import { v1 } from "../../../wire/index.js";
 import { limits } from "../../../wire/limits.js";
 import { Attribute, changeOf, readSettings, type Settings, writeBitmap } from "../attributes.js";
 import type { Compound, Operation, Send } from "../compound.js";
-import type { ShareFile } from "../filehandles.js";
+import { isReadOnly, type ShareFile } from "../filehandles.js";
 import {
   atEntry,
   atPath,
@@ -102,7 +102,7 @@ export const open: Operation = async (compound, args, result) => {
   const name = readClaim(args);
   if (asked !== v1.Disposition.OPEN && name === null) throw new NfsError("INVAL");
   const current = compound.shareFile(asked === v1.Disposition.OPEN ? "ISDIR" : "ROFS");
-  const { readOnly } = current.export;
+  const readOnly = isReadOnly(current);
   const writes = sharing.desiredAccess & access.writeData || settings.size !== undefined;
   if (readOnly && (writes || asked === v1.Disposition.CREATE)) throw new NfsError("ROFS");
   // O_RDONLY | O_CREAT, as flock(1) has it, opens a file that exists on a read-only file system too.
