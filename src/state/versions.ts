@@ -137,6 +137,8 @@ const FEATURES = {
   portableTrees: 12,
   /** A POSIX session reads the storage's snapshots. */
   posixSnapshots: 12,
+  /** Any handle that shares deletion follows its file through a POSIX session's rename or removal. */
+  sharedDeletion: 12,
   /** A parked append, truncation or overwrite raises its write barrier at its own node too. */
   parkedBarrierDrains: 12,
   /** The state checks an append against locks, and a lock waits for an effect in its range. */

@@ -52,7 +52,7 @@ export function isRoot(path: string): boolean {
   return path === "" || (isInSnapshot(path) && path.split("/").length <= 2);
 }
 
-/** A file that has lost its name while POSIX handles have it open lives on under this, and the id of the effect (semantics.md P7). */
+/** A file that has lost its name while it is open lives on under this, and the id of the effect (semantics.md P7). */
 export const REMOVED = ".holdfast-removed-";
 
 export function isRemoved(path: string): boolean {

@@ -272,9 +272,9 @@ for (const features of [{}, { streams: true, followSymlinks: true }])
       assert.equal((await two.locate(open.info?.fileId)).path, "full/empty/b/f");
     });
 
-    it("yields to a handle of another protocol", async () => {
+    it("yields to a handle of another protocol that deletes on close", async () => {
       const { one, bob } = await start();
-      const { handle = null } = await bob.openFile("a/b/f");
+      const { handle = null } = await bob.openFile("a/b/f", { deleteOnClose: true });
       await one.refused(SHARING_VIOLATION, {
         rename: { share, path: "a/b/g", targetPath: "a/b/f", replace: true },
       });

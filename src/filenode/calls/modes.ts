@@ -81,15 +81,16 @@ export async function checkStillRemovable(
   });
 }
 
-/** The path to show for a handle whose file is at `path`. A move into a closed directory is not shown. */
+/** The path to show for a handle whose file is at `path`. A move into a closed directory or to a hidden name is not shown. */
 export async function shownPath(
   core: NodeCore,
   caller: Caller,
   handle: OpenHandle,
   path: string,
 ): Promise<string> {
-  if (path === handle.firstPath || core.aclMode(handle.share) !== "modes" || caller.session.record.posix)
-    return path;
+  if (path === handle.firstPath || caller.session.record.posix) return path;
+  if (isRemoved(path)) return handle.firstPath;
+  if (core.aclMode(handle.share) !== "modes") return path;
   const modes = modesOn(core, caller, handle.share, handle.vfs);
   return (await modes.reaches(fileOfStream(path) ?? path)) ? path : handle.firstPath;
 }

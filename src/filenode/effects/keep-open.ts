@@ -1,4 +1,4 @@
-/** A file that loses its name while POSIX handles have it open gets a hidden one, which its last close deletes (semantics.md P7). */
+/** A file that loses its name while it is open gets a hidden one, which its last close deletes (semantics.md P7). */
 import type { Vfs } from "../../vfs/api.js";
 import { ensureEffectsDirectory, removeIfThere } from "../../vfs/names.js";
 import { EFFECTS_DIRECTORY } from "../../vfs/paths.js";

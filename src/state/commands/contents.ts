@@ -13,6 +13,8 @@ import { onHandleOnce } from "../steps/on-handle.js";
 import { park } from "../steps/parking.js";
 import { markUsed } from "../steps/using.js";
 import { Access } from "../rules/access.js";
+import { effectText } from "../steps/effect-conflicts.js";
+import { effectMoving } from "../steps/posix-names.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import type { PendingRow } from "../tables/records.js";
 import type { SessionRow } from "../tables/sessions.js";
@@ -60,6 +62,8 @@ export function attemptDisposition(tx: Tx, attempt: DispositionAttempt): v1.ICom
   if (command.observed?.readOnly) return fail(ErrorCode.CANNOT_DELETE, `${where} is read-only`);
   if (handle.directory && (!command.directoryEmpty || isGainingName(tx, handle.share, handle.path)))
     return fail(ErrorCode.DIRECTORY_NOT_EMPTY, `${where} is not empty`);
+  const moving = effectMoving(tx, handle);
+  if (moving !== undefined) return parkDisposition(tx, attempt, effectText(moving));
   const waiting = breakLeases(tx, handle.share, handle.fileId, "delete", handle);
   if (waiting.length > 0) return parkDisposition(tx, attempt, waitingText(waiting));
   markDeleted(tx, handle);

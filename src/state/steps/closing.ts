@@ -66,7 +66,7 @@ export function closeHandle(
   if (wasOpen && !unmodified && mayHaveWritten(handle)) noteChanged(tx, handle);
   letGo(tx, handle);
   const effect =
-    wasOpen && (DELETES[reason] || isKept(handle)) ? deleteEffect(tx, handle, reason, parentKey) : null;
+    wasOpen && (DELETES[reason] || isKept(tx, handle)) ? deleteEffect(tx, handle, reason, parentKey) : null;
   entomb(tx, handle, effect, reason === "client" ? "" : text);
   report(tx, handle, reason, text);
   return effect;
@@ -121,7 +121,7 @@ function cancelLocksOf(tx: Tx, handle: HandleRow): void {
  */
 function deleteEffect(tx: Tx, handle: HandleRow, reason: CloseReason, parentKey: Id): EffectRow | null {
   const deletes = handle.extras?.deletes;
-  if (!deletes && !handle.deleteInitial && !handle.deleteSet && !isKept(handle)) return null;
+  if (!deletes && !handle.deleteInitial && !handle.deleteSet && !isKept(tx, handle)) return null;
   const { share } = handle;
   const path = deletes ? (fileOfStream(handle.path) ?? "") : handle.path;
   const file = {
@@ -133,7 +133,7 @@ function deleteEffect(tx: Tx, handle: HandleRow, reason: CloseReason, parentKey:
     .filter((other) => other !== handle && other.holds && other.fileId === file.fileId);
   const heir = [...others].sort(byHandleId)[0];
   if (heir !== undefined) {
-    if (isKept(heir)) return null;
+    if (isKept(tx, heir)) return null;
     passDelete(tx, heir, parentKey);
     if (tx.has("deleteBreaksHandles")) recallHandles(tx, handle, file.fileId);
     return null;
@@ -160,8 +160,8 @@ function deleteEffect(tx: Tx, handle: HandleRow, reason: CloseReason, parentKey:
 }
 
 /** Its file has lost its name, and is kept only for its handles (semantics.md P7). */
-function isKept(handle: HandleRow): boolean {
-  return handle.isPosix && isRemoved(handle.path);
+function isKept(tx: Tx, handle: HandleRow): boolean {
+  return isRemoved(handle.path) && (handle.isPosix || tx.has("sharedDeletion"));
 }
 
 /** Clients that only cache a handle of a file that is to be deleted are asked to close it. */

@@ -38,7 +38,7 @@ import { appendMark, changedSince, flushedSince, writeMark } from "./names.js";
 import { mayAddName, noNewEntries } from "./new-names.js";
 import { byHandleId } from "./order.js";
 import { park } from "./parking.js";
-import { followsDirectory, keepOpen, mayResizeByPath } from "./posix-names.js";
+import { allowsRename, DELETER, keepOpen, mayResizeByPath, recallMoving } from "./posix-names.js";
 import { mayPut } from "./putting.js";
 import { recallForEffect } from "./sole.js";
 import { earlierOffsets } from "./taken-back.js";
@@ -227,13 +227,16 @@ function mayRename(tx: Tx, attempt: EffectAttempt): Step | "done" {
     if (source !== null) return source;
   }
   if (effect.directory || openStreams(tx, share, effect.path ?? "").length > 0) {
-    const below = noneBelow(tx, attempt) ?? pathsBelowFit(tx, attempt);
+    const below =
+      noneBelow(tx, attempt) ??
+      pathsBelowFit(tx, attempt) ??
+      recallMoving(tx, effect, actorOf(attempt), tx.store.handles.paths.below(share, effect.path ?? ""));
     if (below !== null) return below;
   }
   return targetDirectoryFree(tx, attempt) ?? targetFree(tx, attempt) ?? breaks(tx, attempt, "rename");
 }
 
-/** The POSIX handles that follow a directory keep a path by which calls can reach their files. */
+/** The handles that follow a directory keep a path by which calls can reach their files. */
 function pathsBelowFit(tx: Tx, { effect }: EffectAttempt): Step {
   if (!tx.has("openPathLimits")) return null;
   const [from, to] = [effect.path ?? "", effect.targetPath ?? ""];
@@ -257,6 +260,7 @@ function targetDirectoryFree(tx: Tx, attempt: EffectAttempt): Step {
   const deleters = tx.store.handles.paths
     .at(share ?? "", directory)
     .filter((other) => other.holds && (other.grantedAccess & Access.delete) !== 0)
+    .filter((other) => !(tx.has("sharedDeletion") && allowsRename(tx, attempt.effect, other)))
     .sort(byHandleId);
   if (deleters.length === 0) return null;
   if (tx.has("fsaDirectoryLeases") && deleters.every((other) => canGiveUp(tx, other, actorOf(attempt)))) {
@@ -270,12 +274,7 @@ function targetDirectoryFree(tx: Tx, attempt: EffectAttempt): Step {
 /** Without a handle the call stands for an open with the right to delete, shared with everybody. */
 function asDeleter(tx: Tx, attempt: EffectAttempt): Step {
   const { effect } = attempt;
-  const aspirant: Aspirant = {
-    ...actorOf(attempt),
-    access: Access.delete,
-    share: 7,
-    overwrites: false,
-  };
+  const aspirant: Aspirant = { ...actorOf(attempt), ...DELETER };
   const holders = holdersOf(tx, effect.share ?? "", effect.path ?? "", effect.fileId ?? "", null);
   return (
     absentHolders(tx, holders, aspirant) ??
@@ -292,7 +291,7 @@ function noneBelow(tx: Tx, attempt: EffectAttempt): Step {
   const { effect } = attempt;
   const below = tx.store.handles.paths
     .below(effect.share ?? "", effect.path ?? "")
-    .filter((other) => other.holds && !followsDirectory(effect, other))
+    .filter((other) => other.holds && !allowsRename(tx, effect, other))
     .sort(byHandleId)
     .filter((other) => !closeForgotten(tx, other));
   if (below.length === 0) return null;
@@ -335,9 +334,12 @@ function targetFree(tx: Tx, attempt: EffectAttempt): Step {
     return reject(ErrorCode.DELETE_PENDING, `${text} is being deleted`);
   if (effect.targetFileId && !effect.replace)
     return reject(ErrorCode.OBJECT_NAME_COLLISION, `${text} exists already`);
-  const open = [...holders, ...openStreams(tx, share, target)].filter((other) => !closeForgotten(tx, other));
-  if (open.length === 0 || keepOpen(effect, open)) return null;
-  const inWay = open.filter((other) => !(effect.posix && other.isPosix));
+  const met = [...holders, ...openStreams(tx, share, target)].filter((other) => !closeForgotten(tx, other));
+  const recalled = recallMoving(tx, effect, actorOf(attempt), met);
+  if (recalled !== null) return recalled;
+  const open = met.filter((other) => other.holds);
+  if (open.length === 0 || keepOpen(tx, effect, open)) return null;
+  const inWay = open.filter((other) => !(effect.posix && other.isPosix) && !allowsRename(tx, effect, other));
   const stuck = inWay.find((other) => !canGiveUp(tx, other, actorOf(attempt)));
   if (stuck === undefined) {
     const leases = new Set(inWay.flatMap((other) => tx.store.leases.of(other) ?? []));
@@ -379,7 +381,7 @@ function mayDelete(tx: Tx, attempt: EffectAttempt): Step | "done" {
   const open = holders.filter((other) => other.holds).sort(byHandleId);
   const [heir] = open;
   if (heir === undefined) return deferDelete(tx, share, path, effect).length > 0 ? "done" : null;
-  if (keepOpen(effect, [...open, ...openStreams(tx, share, path)])) return null;
+  if (keepOpen(tx, effect, [...open, ...openStreams(tx, share, path)])) return null;
   passDelete(tx, heir, idOf(effect.parentKey));
   return "done";
 }

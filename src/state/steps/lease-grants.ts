@@ -1,6 +1,7 @@
 import type { Decoded } from "../../wire/decoded.js";
 import { ErrorCode } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
+import { isRemoved } from "../../wire/paths.js";
 import { bytesOf, idOf } from "../ids.js";
 import { accessGroups, touchesContent } from "../rules/access.js";
 import { type GrantSituation, grantLease } from "../rules/lease-grant.js";
@@ -28,6 +29,8 @@ export function leaseKeyProblem(
   const fileId = command.observed?.exists ? command.observed.fileId : "";
   if (lease.r.share === command.share && lease.r.fileId === fileId) return null;
   if (isDeletePending(lease)) return null;
+  // Its client cannot know that a POSIX session has given the name to another file.
+  if (isRemoved(lease.r.path) && tx.has("sharedDeletion")) return null;
   return fail(ErrorCode.INVALID_PARAMETER, `the lease key is in use for ${lease.r.share}:${lease.r.path}`, {
     next: "use a lease key of its own for each file",
   });

@@ -1,11 +1,14 @@
+import { access } from "../../wire/access.js";
 import { v1 } from "../../wire/index.js";
 import { type Entry, type Finish, OPEN, type Rule, violated } from "./rule.js";
 
 const { EFFECT_DELETE, EFFECT_RENAME } = v1.EffectKind;
+/** Without any of these rights a share mode does not count. */
+const SHARED_RIGHTS = access.readData | access.writeData | access.appendData | access.execute | access.delete;
 
 /**
- * A POSIX session takes a name only from under POSIX handles, their file is kept for them, and it is deleted once the last has
- * gone (semantics.md P7).
+ * A POSIX session takes a name only from under POSIX handles and those that share deletion. Their file is kept for them, and is
+ * deleted once the last has gone (semantics.md P7).
  */
 export class RemovalRule implements Rule {
   private readonly kept = new Set<{ readonly share: string; readonly path: string }>();
@@ -34,13 +37,15 @@ export class RemovalRule implements Rule {
 function announced(entry: Entry, { kind, share, path, targetPath, keepsOpen }: v1.IEffectRecord): void {
   if (kind !== EFFECT_DELETE && kind !== EFFECT_RENAME) return;
   const lost = (kind === EFFECT_DELETE ? path : targetPath) ?? "";
-  for (const { sessionId } of openAt(entry, share ?? "", lost))
-    if (!keepsOpen || !entry.view.session(sessionId ?? 0)?.posix)
+  for (const { sessionId, shareMode, grantedAccess } of openAt(entry, share ?? "", lost)) {
+    const sharesDeletion = shareMode?.delete || ((grantedAccess ?? 0) & SHARED_RIGHTS) === 0;
+    if (!keepsOpen || !(sharesDeletion || entry.view.session(sessionId ?? 0)?.posix))
       violated(
         "removed files",
         entry,
         `${share}:${lost} is taken from under a handle of session ${sessionId}`,
       );
+  }
 }
 
 function openAt({ view }: Entry, share: string, path: string): v1.IHandleRecord[] {

@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { withGroup, withIds } from "../../../src/auth/users/users-file.js";
+import { access } from "../../../src/wire/access.js";
 import { CLUSTER_NAME, PORTS, VIRTUAL_IP } from "../../lab/addresses.js";
 import type { Guest } from "../../lab/guest/guest.js";
 import { mountNfs, nfsClientPrograms, startNfsClient } from "../../lab/guest/nfs-mount.js";
@@ -10,6 +11,8 @@ import { type Lab, PASSWORD } from "../../lab/lab.js";
 import { useLab } from "../../lab/mocha.js";
 import { CHECKOUT } from "../../lab/network.js";
 import { WITHIN_MS } from "../../lab/processes.js";
+import { TcpSmbClient } from "../../lab/smb.js";
+import { OPEN_DIRECTORY } from "../../protocols/smb/requests.js";
 import { SERVICE_ID } from "../../service-user.js";
 import { repeats, seedOr } from "../../soak.js";
 import { until } from "../../until.js";
@@ -170,6 +173,22 @@ describe("a share with modes, beside Linux itself", function () {
       await script(guest, "stat -c '%a %u' copy copy/key", "/holdfast/demo/home"),
       "700 2001\n600 2001\n",
     );
+  });
+
+  it("sed -i and mv work beside an SMB client that shares deletion", async () => {
+    const run = (commands: string) => script(guest, commands, "/holdfast/demo");
+    await run("mkdir -p team/watched; echo old >team/plan; chown -R 2001 team");
+    const smb = await TcpSmbClient.connect(VIRTUAL_IP);
+    try {
+      await smb.negotiate();
+      await smb.logon("anna");
+      await smb.connectTree("demo");
+      assert.equal((await smb.create("team\\watched", OPEN_DIRECTORY)).status, 0);
+      assert.equal((await smb.create("team\\plan", { access: access.readData })).status, 0);
+      assert.equal(await run("sed -i s/old/new/ team/plan; mv team moved; cat moved/plan"), "new\n");
+    } finally {
+      smb.socket.destroy();
+    }
   });
 
   it("a user copies her files out of a snapshot, which find does not enter, also after a kill", async () => {

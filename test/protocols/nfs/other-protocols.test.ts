@@ -59,17 +59,6 @@ describe("NFS beside clients with SMB's rules, at another node", () => {
     assert.equal(await at.a.statusOn(at.a.root, ops.remove("f")), "FILE_OPEN");
   });
 
-  it("their open file is not replaced, and keeps its name until their close", async () => {
-    const { a } = at;
-    const { handle } = await other.openFile("f");
-    await a.put("g", "new");
-    assert.equal(await a.status(...a.renaming(a.root, "g", a.root, "f")), "FILE_OPEN");
-    await a.on(a.root, ops.remove("f"));
-    assert.deepEqual(await a.list(), ["f", "g"]);
-    await at.world.until(other.must({ close: { handle: handle ?? null } }, { request: other.requestId() }));
-    assert.deepEqual(await a.list(), ["g"]);
-  });
-
   const CHANGES: Readonly<Record<string, [path: string, change: (a: NfsTalker) => Promise<unknown>]>> = {
     write: [
       "f",
