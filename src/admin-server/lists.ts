@@ -2,8 +2,10 @@ import type { View } from "../access/views.js";
 import { leasesOf } from "../coordinator/state-queries.js";
 import { theSession } from "../coordinator/transfer-plan.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import { printable } from "../wire/format.js";
 import { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
+import { isBelow } from "../wire/paths.js";
 import { requireShare, unknownNode } from "../coordinator/index.js";
 import type { HandleRecord, SessionRecord, StateView } from "../state/index.js";
 
@@ -162,7 +164,8 @@ async function handlePage(
     const at = remaining === 0 ? "" : `.${Buffer.from(items.at(-1)?.id ?? []).toString("hex")}`;
     return { items, next: `${id}${at}` };
   }
-  if (items.length === 0 && request.filterShare) requireShare(state, request.filterShare);
+  const share = request.filterShare || /^([^:/]+):\//.exec(request.filterPath ?? "")?.[1];
+  if (items.length === 0 && share) requireShare(state, share);
   return { items, next: "" };
 }
 
@@ -174,8 +177,16 @@ function inOrder(handles: readonly Named[]): Named[] {
 
 function matches(handle: HandleRecord, request: v1.IListRecordsRequest): boolean {
   if (request.filterShare && handle.share !== request.filterShare) return false;
-  if (request.filterPath && handle.path !== request.filterPath.replace(/^\/+/, "")) return false;
+  if (request.filterPath && !isAtOrBelow(handle, request.filterPath)) return false;
   return request.id ? Buffer.from(handle.id).toString("hex").startsWith(request.id) : true;
+}
+
+/** A file's name may have a colon, so `name` is tried with a share before the path, and without. */
+function isAtOrBelow({ share, path }: HandleRecord, name: string): boolean {
+  const readings = name.startsWith(`${share}:`) ? [name, name.slice(share.length + 1)] : [name];
+  return readings
+    .map((each) => each.split("/").filter(Boolean).join("/"))
+    .some((top) => [path, printable(path)].some((each) => each === top || isBelow(each, top)));
 }
 
 /** Failover records, oldest first; one when an id is given. */

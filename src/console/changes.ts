@@ -1,5 +1,5 @@
 import type { v1 } from "../wire/index.js";
-import { domainClientOf } from "../wire/domain-client.js";
+import { userOf } from "../admin/records.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { type AskedCluster, askAny, askInTurn, REPEAT_AFTER_MS } from "../admin/ask.js";
 import { count, duration, hex } from "../wire/format.js";
@@ -109,7 +109,7 @@ const CHANGES: Record<Change["kind"], Kind> = {
         });
       const session = sessions.find(({ id }) => id === handle.sessionId);
       const locks = handle.locks.length;
-      const user = domainClientOf(session)?.user ?? session?.principal.replace(/^user:/, "");
+      const user = userOf(handle, session);
       return {
         title: `Close this file of ${user || session?.clientName || "a client"}?`,
         facts: [

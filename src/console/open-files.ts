@@ -1,7 +1,7 @@
 import type { Decoded } from "../wire/decoded.js";
 import type { v1 } from "../wire/index.js";
 import { type AskedCluster, askAny } from "../admin/ask.js";
-import { isAdvisory, isToEnd, protocolOf, type ShownLock, WEBDAV_CLIENT } from "../admin/records.js";
+import { isAdvisory, isToEnd, protocolOf, type ShownLock, userOf, WEBDAV_CLIENT } from "../admin/records.js";
 import { sidOfPrincipal } from "../auth/identity.js";
 import { domainClientOf } from "../wire/domain-client.js";
 import { hex } from "../wire/format.js";
@@ -140,7 +140,7 @@ export function viewOf(
 ): Kept {
   const ofDomain = domainClientOf(session);
   const sid = sidOfPrincipal(session?.principal ?? "") ?? "";
-  const person = ofDomain?.user ?? (sid || (session?.principal ?? "").replace(/^user:/, ""));
+  const person = userOf(handle, session);
   const program = ofDomain?.host ?? session?.clientName ?? "";
   const named = person !== "" && person !== "anonymous";
   const keptMs = handle.deadlineMs - nowMs;

@@ -137,6 +137,8 @@ const FEATURES = {
   portableTrees: 12,
   /** A POSIX session reads the storage's snapshots. */
   posixSnapshots: 12,
+  /** A handle records the uid for which an NFS client has opened it. */
+  handleUids: 12,
   /** Any handle that shares deletion follows its file through a POSIX session's rename or removal. */
   sharedDeletion: 12,
   /** A parked append, truncation or overwrite raises its write barrier at its own node too. */

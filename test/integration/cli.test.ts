@@ -146,6 +146,10 @@ describe("the command line against a cluster", function () {
       ["10", String(2n ** 63n), true],
     );
     for (const row of [await ownRow(), handle, lock]) assert.equal(row?.["address"], "127.0.0.1");
+    for (const command of ["handles", "locks"]) {
+      const { stdout } = await cluster.cli(command, "--share", "demo:/", "--path", "demo:/open.txt");
+      assert.match(stdout, /USER +ADDRESS.*\n.* anon\S+ +127\.0\.0\.1 [^]*demo:\/open\.txt/);
+    }
     const secret = JSON.stringify(await documentOf("sessions"));
     assert.ok(!/token/i.test(secret), "the resume token is the client's secret");
   });

@@ -211,7 +211,8 @@ describe("holdfast up, for the user demo", function () {
         holder.stdin.write("open held.txt\n");
         try {
           await until("the file is shown", 40_000, async () => {
-            assert.match(await cli("handles"), / open +DESK \(127\.0\.0\.1\).* demo:\/held\.txt/);
+            assert.match(await cli("handles"), / open +demo +127\.0\.0\.1 .* demo:\/held\.txt/);
+            assert.match(await cli("handles", "-o", "wide"), / DESK \(127\.0\.0\.1\).* demo:\/held\.txt/);
             return true;
           });
         } finally {

@@ -17,7 +17,7 @@ export function listRequest(context: CliContext, filters: ListFilters): v1.IList
     stale: context.stale,
     filterNode: filters.node ?? "",
     filterSession: sessionId(filters.session),
-    filterShare: filters.share ?? "",
+    filterShare: filters.share?.replace(/:\/?$/, "") ?? "",
     filterPath: filters.path ?? "",
     includeClosed: filters.all ?? false,
   };

@@ -2,7 +2,7 @@ import { access } from "../../wire/access.js";
 import type { Decoded } from "../../wire/decoded.js";
 import { v1 } from "../../wire/index.js";
 import { pages } from "../../admin/ask.js";
-import { isAdvisory, isToEnd } from "../../admin/records.js";
+import { isAdvisory, isToEnd, userOf } from "../../admin/records.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { duration, hex, num } from "../../wire/format.js";
@@ -18,9 +18,10 @@ const HANDLE_COLUMNS: readonly Column<HandleRow>[] = [
   { title: "OWNER", show: (row) => row.owner },
   { title: "EPOCH", right: true, wide: true, show: (row) => row.epoch },
   { title: "STATE", show: (row) => row.state },
-  { title: "CLIENT", long: true, show: (row) => row.client },
+  { title: "USER", long: true, show: (row) => row.user },
+  { title: "ADDRESS", show: (row) => row.address },
   { title: "LOCKS", right: true, show: (row) => row.locks },
-  { title: "ADDRESS", wide: true, show: (row) => row.address },
+  { title: "CLIENT", wide: true, show: (row) => row.client },
   { title: "KIND", wide: true, show: (row) => row.kind },
   { title: "LEASE", wide: true, show: (row) => row.lease },
   { title: "LEFT", right: true, wide: true, show: (row) => figure(row.expiresInMs, duration) },
@@ -83,6 +84,7 @@ function handleRow(
     owner: session?.owner ?? "",
     epoch: num(session?.epoch),
     session: String(handle.sessionId),
+    user: userOf(handle, session),
     client: session?.clientName ?? "",
     address: session?.clientAddress ?? "",
     state: handleState(handle, session),
@@ -119,6 +121,8 @@ type LockRow = ReturnType<typeof lockRow>;
 
 const LOCK_COLUMNS: readonly Column<LockRow>[] = [
   { title: "CLIENT", long: true, show: (row) => row.client },
+  { title: "USER", long: true, show: (row) => row.user },
+  { title: "ADDRESS", show: (row) => row.address },
   { title: "OFFSET", right: true, show: (row) => row.offset },
   { title: "LENGTH", right: true, show: (row) => (row.toEnd ? "to end" : row.length) },
   {
@@ -128,7 +132,6 @@ const LOCK_COLUMNS: readonly Column<LockRow>[] = [
   { title: "HANDLE", show: (row) => row.handle.slice(0, 12) },
   { title: "SESSION", right: true, wide: true, show: (row) => row.session },
   { title: "OWNER", wide: true, show: (row) => row.owner },
-  { title: "ADDRESS", wide: true, show: (row) => row.address },
   { title: "LOCK OWNER", wide: true, show: (row) => row.lockOwner ?? "" },
   { title: "FILE", text: true, show: (row) => row.file },
 ];
@@ -167,6 +170,7 @@ function lockRow(
     handle: hex(handle.id),
     session: String(handle.sessionId),
     // Empty where the node that was asked does not say.
+    user: userOf(handle, holder),
     client: holder?.clientName ?? "",
     address: holder?.clientAddress ?? "",
     owner: holder?.owner ?? "",

@@ -49,7 +49,7 @@ export function addLists(program: Command): void {
   )
     .option("--session <id>", "only of this session")
     .option("--share <name>", "only in this share")
-    .option("--path <path>", "only of this file")
+    .option("--path <path>", "only at or below [SHARE:/]PATH")
     .option("--all", "include closed handles that are kept for retries");
   addCommand(handles, "close <handle>", {
     does: "Close a handle by force, given its id or a prefix of it",
@@ -65,5 +65,5 @@ export function addLists(program: Command): void {
   list("locks", "List byte-range locks", async () => (await import("../commands/handles.js")).locks)
     .option("--session <id>", "only of this session")
     .option("--share <name>", "only in this share")
-    .option("--path <path>", "only on this file");
+    .option("--path <path>", "only at or below [SHARE:/]PATH");
 }

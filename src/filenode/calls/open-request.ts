@@ -119,6 +119,7 @@ export function openCommand(
     closeMyOrphans: request.closeMyOrphans ?? false,
     handleId,
     ...labelsOfNew(core, call, request),
+    ...(call.authSys?.isTrusted && core.has("handleUids") && { uid: call.authSys.uid }),
     ...(request.putsOnly && { putsOnly: true }),
   };
 }

@@ -20,6 +20,7 @@ export function openIdentity(command: Decoded<v1.IOpenHandle>): Uint8Array {
   copy.limitsAccess = false;
   copy.descriptor = NONE;
   copy.labels = NONE;
+  copy.uid = null;
   copy.early = false;
   copy.sole = false;
   // What stands under other letters of the name may be another thing at the repeat.

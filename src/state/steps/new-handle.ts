@@ -57,6 +57,7 @@ export function draftHandle(tx: Tx, session: SessionRow, command: Decoded<v1.IOp
   handle.connection = session.r.connection;
   if (session.r.posix) adaptToPosix(handle, command);
   if (command.appInstance?.id?.length) handle.more().appInstance = copyInstance(command.appInstance);
+  if (typeof command.uid === "number" && tx.has("handleUids")) handle.more().uid = command.uid;
   if (command.blob.length) handle.more().blob = new Uint8Array(command.blob);
   return handle;
 }

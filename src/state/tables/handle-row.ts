@@ -19,6 +19,7 @@ export interface HandleExtras {
   closedNumber: number;
   openOwner: Id;
   openSequence: number;
+  uid: number | null;
 }
 
 /** Fields that only few handles have, and those that follow from the session. */
@@ -87,6 +88,7 @@ export class HandleRow extends SmallFields {
       closedNumber: 0,
       openOwner: "",
       openSequence: 0,
+      uid: null,
     };
     return this.extras;
   }
@@ -210,6 +212,7 @@ export class HandleRow extends SmallFields {
       if (extras.appInstance !== null) record.appInstance = extras.appInstance;
       if (extras.leaseRequest !== null) record.leaseRequest = extras.leaseRequest;
       if (extras.deletes !== null) record.deletes = extras.deletes;
+      if (extras.uid !== null) record.uid = extras.uid;
       record.blob = extras.blob;
       record.closeResult = extras.closeResult;
       record.closeReason = extras.closeReason;
@@ -283,6 +286,7 @@ function fillExtras(row: HandleRow, record: v1.IHandleRecord): void {
   if (record.appInstance) row.more().appInstance = record.appInstance;
   if (record.leaseRequest) row.more().leaseRequest = record.leaseRequest;
   if (record.deletes) row.more().deletes = record.deletes;
+  if (typeof record.uid === "number") row.more().uid = record.uid;
   if (record.blob?.length) row.more().blob = new Uint8Array(record.blob);
   if (record.closeResult?.length) row.more().closeResult = new Uint8Array(record.closeResult);
   if (record.closeReason) row.more().closeReason = record.closeReason;

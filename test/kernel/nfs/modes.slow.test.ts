@@ -200,7 +200,10 @@ describe("a share with modes, beside Linux itself", function () {
     const take = 'cd "$0" && mkdir -p .snap/2026-01-31-2300 && cp -al anna .snap/2026-01-31-2300';
     await lab().nodes[0].host.must(["sh", "-c", take, join(lab().mountPoint, "demo")]);
     const old = ".holdfast-snapshots/*/anna";
-    assert.equal(await run(`rm anna/deleted; find . -maxdepth 4 -name deleted; ls ${old}`), "deleted\nkept\n");
+    assert.equal(
+      await run(`rm anna/deleted; find . -maxdepth 4 -name deleted; ls ${old}`),
+      "deleted\nkept\n",
+    );
     assert.match(await run(`! ${as(2002)} cat ${old}/deleted 2>&1`), /Permission denied/);
     assert.match(await run(`! ${as(2001)} touch ${old}/deleted 2>&1`), /Read-only file system/);
 
@@ -208,6 +211,8 @@ describe("a share with modes, beside Linux itself", function () {
     const copy = `cd /holdfast/demo/${old}; exec 3<kept; echo; read go; cat <&3; ${as(2001)} cp -p * /holdfast/demo/anna`;
     const { stdio, result } = guest.spawn(["sh", "-ec", copy], { timeoutMs: 120_000 });
     await Promise.race([once(stdio, "data"), result]);
+    const holders = await lab().cli("handles", "--path", "demo:/.holdfast-snapshots");
+    assert.match(holders.stdout, / uid:0 +10\.77\.0\.\d+ /);
     await node.kill();
     stdio.write("\n");
     const { stdout, stderr } = await result;
