@@ -85,6 +85,7 @@ export const RPCS: Readonly<Record<string, Rows>> = {
     PauseTakeovers: "operator",
     SaveSnapshot: "operator",
     ListUsers: "operator",
+    LookUpIds: "operator",
     ChangeUser: "operator",
     ImportUsers: "operator",
     ListShares: "operator",

@@ -31,6 +31,7 @@ export interface AdminCalls {
   CloseHandle: [v1.IForceClose, Decoded<v1.ICommandResult>];
   Explain: [v1.IExplainRequest, Decoded<v1.IExplainReply>];
   ListUsers: [v1.IListRecordsRequest, Decoded<v1.IListUsersReply>];
+  LookUpIds: [v1.ILookUpIdsRequest, Decoded<v1.ILookUpIdsReply>];
   ChangeUser: [v1.IChangeUserRequest, Decoded<v1.IChangeUserReply>];
   ImportUsers: [v1.IImportUsersRequest, Decoded<v1.IImportUsersReply>];
   ListShares: [v1.IListRecordsRequest, Decoded<v1.IListSharesReply>];

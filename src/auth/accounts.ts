@@ -1,5 +1,6 @@
 import { BoundedMap } from "../runtime/bounded-map.js";
 import { parseSid, WellKnownSid } from "../wire/sid.js";
+import type { HostIds } from "./host/host-ids.js";
 import { type Identity, IMPLICIT_SIDS, localSid, PrincipalList, sidOfPrincipal } from "./identity.js";
 import { gidsAmong, groupKey, type Membership, plainName, type UserIds } from "./users/users-file.js";
 
@@ -17,7 +18,7 @@ export interface Accounts {
   lookupSid(sid: string): Promise<Account | null>;
   /** Takes `anna`, `user:anna`, `group:sales`, `cert:NAME`, `OFFICE\anna`, `Everyone` or a SID. */
   lookupName(name: string): Promise<Account | null>;
-  /** The ids of the local user with this uid, if there is one. */
+  /** The ids of the local user and of the host's user with this uid. Throws NOT_READY while they are being looked up. */
   idsOf?(uid: number): Identity["posix"];
 }
 
@@ -30,6 +31,7 @@ export interface AccountSources {
   /** `domain.administrators`. */
   readonly administrators?: readonly string[] | undefined;
   readonly domain?: () => Accounts | undefined;
+  readonly hostIds?: () => HostIds | undefined;
 }
 
 /** Members of the local group of this name are administrators. */
@@ -58,6 +60,7 @@ interface Memberships {
   readonly userSids: Map<string, string>;
   readonly groupSids: Map<string, string>;
   readonly userIds: Map<string, UserIds>;
+  readonly byUid: Map<number, string>;
   readonly gids: ReadonlyMap<string, number>;
   readonly groupsOf: Map<string, Set<string>>;
 }
@@ -102,12 +105,10 @@ export class ClusterAccounts implements Accounts {
   }
 
   idsOf(uid: number): Identity["posix"] {
-    const principals = [...this.membershipsNow().userIds].flatMap(([principal, ids]) =>
-      ids.uid === uid ? principal : [],
-    );
-    // Sorted, so that all nodes choose the same of several users with one uid.
-    const [first] = principals.sort();
-    return first === undefined ? undefined : this.identityOf(first).posix;
+    const principal = this.membershipsNow().byUid.get(uid);
+    const local = principal === undefined ? undefined : this.identityOf(principal).posix;
+    const ofHost = this.sources.hostIds?.()?.ofUid(uid);
+    return local && ofHost ? { ...local, gids: [...local.gids, ...ofHost.gids] } : (local ?? ofHost);
   }
 
   async lookupSid(sid: string): Promise<Account | null> {
@@ -168,6 +169,7 @@ export class ClusterAccounts implements Accounts {
       userSids: new Map(),
       groupSids: new Map(),
       userIds: new Map(),
+      byUid: new Map(),
       gids: gidsAmong(members),
       groupsOf: new Map(),
     };
@@ -186,6 +188,8 @@ export class ClusterAccounts implements Accounts {
         found.groupsOf.set(principal, (found.groupsOf.get(principal) ?? new Set<string>()).add(key));
       }
     }
+    for (const [principal, { uid }] of found.userIds)
+      if (principal <= (found.byUid.get(uid) ?? principal)) found.byUid.set(uid, principal);
     return (this.memberships = found);
   }
 

@@ -1,6 +1,13 @@
 import { createHash } from "node:crypto";
 import { parseSid, WellKnownSid } from "../wire/sid.js";
 
+/** What a share with `modes` checks. `gids` has the primary group too. */
+export interface PosixIds {
+  readonly uid: number;
+  readonly gid: number;
+  readonly gids: readonly number[];
+}
+
 /** Who a client is, as authentication has established it. It belongs to the connection and is not replicated. */
 export interface Identity {
   /** The principal, under which the cluster records the client's sessions. */
@@ -9,10 +16,17 @@ export interface Identity {
   readonly sids: readonly string[];
   /** Names of the user's groups in lower case, where they are known. */
   readonly groups: readonly string[];
-  /** What a share with `modes` checks. `gids` has the primary group too. Absent: the account is `nobody` there. */
-  readonly posix?: { readonly uid: number; readonly gid: number; readonly gids: readonly number[] };
+  /** A local user's ids. */
+  readonly posix?: PosixIds;
+  /** A domain user's ids, which may change during a login. It throws as `HostIds.ofDomainUser` does. */
+  readonly hostIds?: () => PosixIds | undefined;
   /** See `absentDomainUser`. */
   readonly groupsUnknown?: true;
+}
+
+/** Undefined: the account is `nobody`. Ask only for a share with `modes`, so that no other depends on the name service. */
+export function idsOfIdentity({ posix, hostIds }: Identity): PosixIds | undefined {
+  return posix ?? hostIds?.();
 }
 
 /** Every authenticated client is in these groups. */

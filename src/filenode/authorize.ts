@@ -1,4 +1,5 @@
 /** Chooses between a share's ACLs and its modes, and asks them for `resolve`. */
+import { idsOfIdentity } from "../auth/identity.js";
 import type { Vfs, VfsStat } from "../vfs/api.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { NodeCore } from "./core.js";
@@ -43,7 +44,7 @@ export function modesOn(
 ): ModePermissions {
   if (!core.has("modes")) throw notUpgraded(share, "modes");
   return new ModePermissions(
-    authSys?.isTrusted ? authSys : (core.identityOf(session).posix ?? NOBODY),
+    authSys?.isTrusted ? authSys : (idsOfIdentity(core.identityOf(session)) ?? NOBODY),
     vfs,
     {
       newFileMode: core.options.newFileMode?.(share),

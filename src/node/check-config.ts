@@ -16,6 +16,7 @@ import { dataDirectoryProblem, storeProblem } from "./data-directory.js";
 import { AccountCheck, ANONYMOUS } from "./principals.js";
 import { definitionsFile } from "./shares/definitions-copy.js";
 import { idleShareSettings, reloadedShares, unappliedShareSettings } from "./shares/unapplied.js";
+import { hostIdsWarnings } from "./host-ids.js";
 import { type ExportUsers, exportWarnings } from "./shares/nfs-exports.js";
 import { withoutOverlaps } from "./shares/overlap.js";
 import { startedConfigFile } from "./started-config.js";
@@ -69,6 +70,7 @@ export function checkedConfig(sources: ConfigSources): readonly string[] {
       config,
       users && { members: users.users.values(), source: "the users file" },
     ).warnings(config),
+    ...hostIdsWarnings(config),
     ...exportWarnings(config, users && exportUsers(config, users)),
     ...openToAnybody(config),
   ];

@@ -122,6 +122,12 @@ export const configSchema = z.strictObject({
   domain: domainSchema
     .optional()
     .describe("Lets the users of an Active Directory domain in. See [domain.md](../operating/domain.md)."),
+  hostIds: z
+    .boolean()
+    .optional()
+    .describe(
+      "Takes [uids and groups](../operating/domain.md#uids-and-groups) from the host's name service.",
+    ),
   smb: smbSchema.optional().describe("Serves the shares over SMB too."),
   nfs: nfsSchema.optional().describe("Serves the shares that have `nfs` over NFS 4.1 too."),
   dav: davSchema.optional().describe("Serves the shares over WebDAV too."),

@@ -23,6 +23,7 @@ import { type NodeView, nodeState, otherProblems } from "./node-state.js";
 import { thisHost } from "./virtual-ips/host.js";
 import { VirtualIps } from "./virtual-ips/virtual-ips.js";
 import { openNodeStorage } from "./open-storage.js";
+import { lookUpIds, openHostIds } from "./host-ids.js";
 import { closeStoreToOthers, followUsers, openDomain, openUsers } from "./open-users.js";
 import { tellOwnAddress } from "./own-address.js";
 import { startRoles } from "./start-roles.js";
@@ -156,9 +157,11 @@ async function assemble(
   const loopDelay = new LoopDelay(meter);
   const users = await openUsers(config, runtime);
   undo.add("watching the users file", () => users.close());
-  const domain = await openDomain(config, runtime);
+  const { hostIds, close: closeHostIds } = openHostIds(config, runtime, () => replica.state.nodes());
+  undo.add("the name service", closeHostIds);
+  const domain = await openDomain(config, runtime, hostIds);
   undo.add("watching the domain", () => domain?.close());
-  rights.follow(users, domain);
+  rights.follow(users, domain, hostIds);
   undo.add("watching the configuration file", rights.watch(realScheduler));
   const health = new HealthChecks();
   let started = false;
@@ -272,6 +275,9 @@ async function assemble(
     ...shareHandlers({ ...admin, config, rights }),
     ...directoryHandlers({ ...admin, config, rights }),
     ...userHandlers({ ...admin, users, unguarded }),
+    LookUpIds: unary((request: v1.ILookUpIdsRequest) =>
+      lookUpIds({ config, users, accounts: rights.accounts, hostIds }, request),
+    ),
     MoveAddresses: unary((request: v1.IMoveAddressesRequest) =>
       virtualIps.planner.move(request, realClock.monotonicMs() + admin.timeoutMs),
     ),

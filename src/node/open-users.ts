@@ -1,6 +1,7 @@
 import { chmodSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { Domain, type DomainSettings } from "../auth/domain/domain.js";
+import type { HostIds } from "../auth/host/host-ids.js";
 import { Users } from "../auth/users/users.js";
 import type { Replica } from "../replica/api.js";
 import type { Log, Runtime } from "../runtime/api.js";
@@ -28,9 +29,13 @@ export function domainSettings({ domain, smb, dav }: NodeConfig): DomainSettings
 }
 
 /** The domain of the configuration, if any. What is wrong with it does not stop the node. */
-export async function openDomain(config: NodeConfig, runtime: Runtime): Promise<Domain | undefined> {
+export async function openDomain(
+  config: NodeConfig,
+  runtime: Runtime,
+  hostIds?: HostIds,
+): Promise<Domain | undefined> {
   const settings = domainSettings(config);
-  return settings && Domain.open(settings, runtime);
+  return settings && Domain.open(settings, runtime, hostIds);
 }
 
 /** The store holds the users' hashes, and a data directory that an operator made may be open to all users of the host. */

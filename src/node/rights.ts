@@ -2,6 +2,7 @@ import { statSync } from "node:fs";
 import { readFile, stat } from "node:fs/promises";
 import { exposuresOf } from "../access/exposure.js";
 import { type Accounts, ClusterAccounts } from "../auth/accounts.js";
+import type { HostIds } from "../auth/host/host-ids.js";
 import type { Identity } from "../auth/identity.js";
 import type { Users } from "../auth/users/users.js";
 import type { ShareRight } from "../filenode/api.js";
@@ -14,6 +15,7 @@ import { EventKind } from "../state/index.js";
 import type { v1 } from "../wire/index.js";
 import { quoted } from "../wire/shell.js";
 import { type ConfigSources, loadConfig, type NodeConfig } from "./config.js";
+import { hostIdsWarnings } from "./host-ids.js";
 import { AccountCheck, isQualified, type Lists } from "./principals.js";
 import { changedMembers, changedSettings } from "./changed-settings.js";
 import { fieldsWith } from "./schema/share.js";
@@ -73,6 +75,7 @@ export class Rights {
   readonly accounts: ClusterAccounts;
   private users: Pick<Users, "members" | "find"> | null = null;
   private domain: Accounts | undefined;
+  private hostIds: HostIds | undefined;
   private readonly hasTls: boolean;
   private readonly nfs: NodeConfig["nfs"];
   /** Null: there is no file that could be read twice. */
@@ -89,6 +92,7 @@ export class Rights {
       members: () => this.users?.members() ?? [],
       administrators: config.domain?.administrators,
       domain: () => this.domain,
+      hostIds: () => this.hostIds,
       principals: () => [
         ...(tls === undefined ? ["anonymous"] : []),
         ...(this.rules.operators ?? []),
@@ -112,7 +116,8 @@ export class Rights {
   }
 
   /** From now on the groups of these users count, and a change of the users is a change of permissions. */
-  follow(users: Pick<Users, "members" | "find" | "onChange">, domain?: Accounts): void {
+  follow(users: Pick<Users, "members" | "find" | "onChange">, domain?: Accounts, hostIds?: HostIds): void {
+    this.hostIds = hostIds;
     this.domain = domain;
     this.users = users;
     users.onChange(() => {
@@ -220,10 +225,13 @@ export class Rights {
       ...this.accountCheck().warnings(this.lists),
       ...this.exportWarnings(this.inForce.shares),
       ...idleShareSettings(this.inForce.shares),
+      ...hostIdsWarnings({ ...this.atStart, shares: [...this.inForce.shares] }),
       ...this.unapplied(),
     ];
     const members = changedMembers(this.atStart, this.written, [...this.members()]);
-    return [...new Set([...this.inForce.warnings, ...this.doubts, ...members])];
+    return [
+      ...new Set([...this.inForce.warnings, ...this.doubts, ...members, ...(this.hostIds?.warnings ?? [])]),
+    ];
   }
 
   /** What the file says, and is not in force. */

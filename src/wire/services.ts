@@ -101,6 +101,7 @@ export const services = {
     PauseTakeovers: [v1.PauseTakeovers, v1.CommandResult],
     SaveSnapshot: [v1.SaveSnapshotRequest, v1.SnapshotPiece, "server"],
     ListUsers: [v1.ListRecordsRequest, v1.ListUsersReply],
+    LookUpIds: [v1.LookUpIdsRequest, v1.LookUpIdsReply],
     ChangeUser: [v1.ChangeUserRequest, v1.ChangeUserReply],
     ImportUsers: [v1.ImportUsersRequest, v1.ImportUsersReply],
     ListShares: [v1.ListRecordsRequest, v1.ListSharesReply],

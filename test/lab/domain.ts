@@ -1,11 +1,12 @@
 import type { ChildProcess } from "node:child_process";
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { SERVICE_ID } from "../service-user.js";
 import { until } from "../until.js";
+import { cached, sh } from "./cache.js";
 import type { Host } from "./host.js";
-import type { Lab } from "./lab.js";
+import type { Network } from "./network.js";
 import { end, isAlive, WITHIN_MS } from "./processes.js";
 
 export const DOMAIN_PROGRAMS = {
@@ -15,11 +16,12 @@ export const DOMAIN_PROGRAMS = {
   kinit: "krb5-user",
 };
 export const REALM = "OFFICE.TEST";
-/** Resolves to n1 on every host. */
+/** Resolves to n1, or to `serverAddress`, on every host. */
 export const SERVER_NAME = "files.office.test";
 /** Of Administrator, anna and ben. */
 export const DOMAIN_PASSWORD = "Office-2026-pw";
 const IN_FOREGROUND = ["--foreground", "--no-process-group", "--debug-stdout"];
+const NSS_LIBRARY = "libnss_winbind.so.2";
 const CONTROLLER_ADDRESS = "10.77.0.30";
 
 /** Those of the krb5.conf that Debian's krb5-config writes. Its list of other sites' realms is left out. */
@@ -28,11 +30,14 @@ const KRB5_SETTINGS = [
   ...["forwardable = true", "proxiable = true", "rdns = false"],
 ];
 
-/** Gives a host an /etc and Samba directories of its own. Arguments: its directory, the hosts file. */
+/** Gives a host Samba directories of its own, and an /etc unless it has one. Arguments: its directory, the hosts file. */
 const ISOLATE = `set -e
-mkdir /run/samba /run/etc /run/etc-work
-mount -t overlay overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/etc-work /etc
-for path in /var/lib/samba /var/cache/samba /var/log/samba; do mkdir -p "$1$path"; mount --bind "$1$path" "$path"; done
+mkdir /run/samba
+if [ ! /etc -ef /run/etc ]; then
+  mkdir /run/etc /run/etc-work
+  mount -t overlay overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/etc-work /etc
+fi
+for path in /var/lib/samba /var/cache/samba /var/log/samba /var/cache/ldconfig; do mkdir -p "$path" "$1$path"; mount --bind "$1$path" "$path"; done
 mkdir -p /var/lib/samba/private /etc/holdfast
 install -d -m 750 -g winbindd_priv /var/lib/samba/winbindd_privileged
 rm -f /etc/hosts /etc/resolv.conf /etc/krb5.conf /etc/samba/smb.conf
@@ -86,6 +91,15 @@ else:
     print(context.session_key().hex(), flush=True)
 `;
 
+/** The hosts of a lab or of a deployment. */
+export interface DomainSite {
+  readonly network: Network;
+  readonly directory: string;
+  readonly client: Host;
+  readonly nodes: readonly { readonly host: Host }[];
+  readonly serverAddress?: string;
+}
+
 /** The client's side of a Kerberos exchange. Either method ends it. */
 export interface Exchange {
   readonly token: Buffer;
@@ -100,19 +114,21 @@ export class LabDomain {
   #samba: ChildProcess | undefined;
 
   private constructor(
-    private readonly lab: Lab,
+    private readonly lab: DomainSite,
     readonly controller: Host,
   ) {}
 
   /** For a lab's `prepare`. The lab's hosts resolve names at the controller from now on. */
-  static async start(lab: Lab): Promise<LabDomain> {
+  static async start(lab: DomainSite): Promise<LabDomain> {
     const controller = await lab.network.add("dc", CONTROLLER_ADDRESS);
     const hosts = join(lab.directory, "domain-hosts");
-    const members = lab.nodes.map(({ address, name }) => `${address} ${name}.office.test ${name}\n`);
+    const members = lab.nodes.map(
+      ({ host: { address, name } }) => `${address} ${name}.office.test ${name}\n`,
+    );
     const names = [
       `${CONTROLLER_ADDRESS} dc.office.test dc\n`,
       ...members,
-      `${lab.nodes[0].address} ${SERVER_NAME}\n`,
+      `${lab.serverAddress ?? lab.nodes[0]?.host.address} ${SERVER_NAME}\n`,
     ];
     writeFileSync(hosts, names.join("") + readFileSync(join(lab.directory, "hosts"), "utf8"));
     for (const host of [controller, lab.client, ...lab.nodes.map((node) => node.host)]) {
@@ -170,6 +186,15 @@ export class LabDomain {
   }
 
   static #caches = 0;
+
+  /** Gives one host the library of libnss-winbind. Installing that package would change the machine's nsswitch.conf. */
+  async addNssLibrary(host: Host): Promise<void> {
+    const download = `apt-get -qq -o APT::Sandbox::User=root download libnss-winbind; dpkg-deb -x ./*.deb package
+      cp "$(find package -name ${NSS_LIBRARY})" .; rm -r package ./*.deb`;
+    const directory = await cached("libnss-winbind", (empty) => sh(empty, download));
+    cpSync(join(directory, NSS_LIBRARY), host.path(`/run/nss/${NSS_LIBRARY}`));
+    await host.must(["sh", "-ec", "echo /run/nss >/etc/ld.so.conf.d/nss.conf; ldconfig -X"]);
+  }
 
   /** Starts winbind on a host that has joined. */
   async startWinbind(host: Host): Promise<void> {

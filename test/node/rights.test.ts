@@ -74,6 +74,19 @@ describe("the rights in the configuration file", () => {
     assert.match(lines.join("\n"), /^share plans: the configuration file has no effect on users, .*$/m);
   });
 
+  it("come with a warning of a domain on a share with modes, unless hostIds is set", () => {
+    const warnings = (hostIds: boolean) => {
+      const shares = [{ name: "home", path: ".", modes: true }];
+      write({ ...minimal, shares, domain: { name: "OFFICE", winbind: true }, hostIds });
+      return new Rights(
+        loadConfig({ file: join(directory, "node.yaml"), env: {}, settings: [] }),
+        nullLog,
+      ).warnings.join();
+    };
+    assert.match(warnings(false), /^share home has modes, and without hostIds all users of OFFICE/);
+    assert.equal(warnings(true), "");
+  });
+
   it("come with a warning of each other change, until the file has it no more", async () => {
     const base = withRights(["user:anna"], ["alice"]);
     const [plans] = base.shares;

@@ -5,6 +5,7 @@ import { every } from "../../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { WellKnownSid } from "../../wire/sid.js";
 import type { Account, Accounts } from "../accounts.js";
+import type { HostIds } from "../host/host-ids.js";
 import { IMPLICIT_SIDS, PrincipalList } from "../identity.js";
 import {
   AuthenticationError,
@@ -55,6 +56,7 @@ export class Domain implements Accounts {
   private constructor(
     private readonly settings: DomainSettings,
     private readonly runtime: Pick<Runtime, "clock" | "scheduler" | "log">,
+    private readonly hostIds: HostIds | undefined,
   ) {
     this.administrators = new PrincipalList(settings.administrators ?? []);
     this.passThrough = settings.winbind
@@ -67,8 +69,12 @@ export class Domain implements Accounts {
   }
 
   /** Never rejects, and does not wait for winbind. */
-  static async open(settings: DomainSettings, runtime: Domain["runtime"]): Promise<Domain> {
-    const domain = new Domain(settings, runtime);
+  static async open(
+    settings: DomainSettings,
+    runtime: Domain["runtime"],
+    hostIds?: HostIds,
+  ): Promise<Domain> {
+    const domain = new Domain(settings, runtime, hostIds);
     if (settings.keytab !== undefined) await domain.watchKeytab(settings.keytab);
     if (settings.winbind) await domain.watchWinbind();
     return domain;
@@ -170,7 +176,13 @@ export class Domain implements Accounts {
     const sids = [
       ...new Set([...user.sids.filter((each) => !each.startsWith("S-1-5-32-")), ...IMPLICIT_SIDS]),
     ];
-    const identity = { name: `sid:${sid}`, sids, groups: [] };
+    const { hostIds } = this;
+    const identity = {
+      name: `sid:${sid}`,
+      sids,
+      groups: [],
+      ...(hostIds && { hostIds: () => hostIds.ofDomainUser(name, sid) }),
+    };
     if (this.administrators.includes(identity)) sids.push(WellKnownSid.BUILTIN_ADMINISTRATORS);
     const credential = createHash("sha256").update(sids.join()).digest("hex");
     return { by: "domain", name, principal: identity.name, credential, identity, expiresMs };

@@ -1,5 +1,7 @@
 import { randomBytes } from "node:crypto";
+import { isDeepStrictEqual } from "node:util";
 import { askInTurn } from "../../admin/ask.js";
+import { idsAtNodes, type NodeIds } from "../../admin/ids.js";
 import { newToken } from "../../admin/users.js";
 import { gidOf, idsOf, membersOf } from "../../auth/users/ids.js";
 import { hashPassword, ntHash, tokenDigest } from "../../auth/users/passwords.js";
@@ -182,4 +184,31 @@ export async function listUsers(context: CliContext, file?: string): Promise<num
     empty: "no users yet",
   });
   return EXIT.ok;
+}
+
+const AT_NODE: readonly Column<NodeIds>[] = [
+  { title: "NODE", show: ({ node }) => node },
+  { title: "UID:GID", show: ({ ids }) => (ids ? `${ids.uid}:${ids.gid}` : "none") },
+  { title: "GROUPS", show: ({ ids }) => ids?.gids.join(" ") ?? "" },
+];
+const PROBLEM: Column<NodeIds> = { title: "PROBLEM", show: ({ problem }) => problem, text: true };
+
+/** `holdfast users show NAME`. */
+export async function showUser(context: CliContext, user: string): Promise<number> {
+  const rows = await idsAtNodes(context, user);
+  const hasProblem = rows.some(({ problem }) => problem !== "");
+  printListing(context, {
+    kind: "UserIdsList",
+    columns: hasProblem ? [...AT_NODE, PROBLEM] : AT_NODE,
+    rows,
+    extra: { user },
+  });
+  const [first, ...others] = rows.filter(({ ids }) => ids !== null);
+  if (first === undefined) return EXIT.failure;
+  const differing = others.filter(({ ids }) => !isDeepStrictEqual(ids, first.ids)).map(({ node }) => node);
+  if (differing.length > 0)
+    context.say(
+      `The ids at ${differing.join(", ")} differ from those at ${first.node}. Next: give these hosts the same name service settings`,
+    );
+  return hasProblem || differing.length > 0 ? EXIT.degraded : EXIT.ok;
 }

@@ -93,6 +93,10 @@ export function addUsers(program: Command): void {
   })
     .addOption(file())
     .action(action<[FileOption]>(async (context, o) => (await commands()).listUsers(context, o.users)));
+  addCommand(users, "show <name>", {
+    does: "Show a user's uid and groups at each node, and fail if they differ",
+    examples: ["holdfast users show alice"],
+  }).action(action<[string]>(async (context, name) => (await commands()).showUser(context, name)));
   addCommand(users, "import <file>", {
     does: "Import a users file or an smbpasswd file into the cluster",
     examples: ["holdfast users import smbpasswd"],

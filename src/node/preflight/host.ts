@@ -11,6 +11,7 @@ import { checkFence, checkRemount } from "../configured-fence.js";
 import { CLOCK_HEADER } from "../http-server.js";
 import { domainSettings } from "../open-users.js";
 import { checkDomain } from "./domain.js";
+import { checkHostIds } from "./host-ids.js";
 import { checkShare, type Finding } from "./share.js";
 
 const SYNCS = 50;
@@ -48,6 +49,7 @@ export async function checkHost(config: NodeConfig): Promise<Finding[]> {
   return [
     ...findings,
     ...(await checkDomain(domainSettings(config))),
+    ...(await checkHostIds(config)),
     ...(await checkFence(config)),
     ...(await checkRemount(config)),
   ];

@@ -8,6 +8,7 @@ import type { NfsClient } from "./client.js";
 import type { Clients } from "./clients.js";
 import { authSysOn, type Export, type Exports } from "./exports.js";
 import { type NfsFile, PSEUDO_ROOT, type ShareFile } from "./filehandles.js";
+import { mayLackGroups, withAllGroups } from "./groups.js";
 import { KEY_MAX, readStateid, requestIdOf, type Stateid } from "./ids.js";
 import type { Listings } from "./listings.js";
 import { type Connection, type NfsParts, Unanswered } from "./model.js";
@@ -92,6 +93,8 @@ export class Compound {
   count = 0;
   minorVersion = 0;
   readonly began: Moment;
+  /** The credential with the groups that did not fit into it. */
+  private completed: Credentials | null = null;
 
   constructor(
     readonly server: NfsServer,
@@ -181,10 +184,12 @@ export class Compound {
     options?: CallOptions,
   ): Promise<v1.IFileResponse> {
     await this.step();
+    if (mayLackGroups(file.export, this.credential))
+      this.completed ??= await withAllGroups(this.server, this.credential, this.inSession.attempt === "new");
     // A stateid belongs to one file (RFC 8881, 8.2.4).
     const request = namesHandle(body) ? { ...body, expected: { fileId: file.fileId } } : body;
     const account = await this.client.account(file.export.principal);
-    const from = { ...account.origin, authSys: authSysOn(file.export, this.credential) };
+    const from = { ...account.origin, authSys: authSysOn(file.export, this.completed ?? this.credential) };
     return account.call(request, { ...options, from });
   }
 

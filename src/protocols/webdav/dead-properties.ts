@@ -1,7 +1,7 @@
 /** The ACL's part in dead properties. They are stored beside the files, by path, where the file node checks nothing. */
 import { grantedBy } from "../../acl/access-check.js";
 import { decodeDescriptor } from "../../acl/descriptor.js";
-import { isAdministrator } from "../../auth/identity.js";
+import { idsOfIdentity, isAdministrator } from "../../auth/identity.js";
 import { access } from "../../wire/access.js";
 import { HoldfastError } from "../../wire/errors.js";
 import type { Exchange } from "./exchange.js";
@@ -40,8 +40,9 @@ export function propertiesOf(
   if (setOn === undefined || setOn.fileId === info.fileId || !exchange.hasAcls(place)) return properties;
   const identity = exchange.server.node.identityOf(exchange.user);
   const hasModes = exchange.server.node.aclMode(place.share) === "modes";
-  const sids = hasModes ? sidsOf(identity.posix ?? NOBODY) : identity.sids;
-  if (hasModes ? identity.posix?.uid === 0 : isAdministrator(identity)) return properties;
+  const ids = hasModes ? (idsOfIdentity(identity) ?? NOBODY) : null;
+  const sids = ids ? sidsOf(ids) : identity.sids;
+  if (ids ? ids.uid === 0 : isAdministrator(identity)) return properties;
   try {
     const descriptor = decodeDescriptor(Buffer.from(setOn.descriptor, "base64"));
     return grantedBy(descriptor, new Set(sids)) & access.readEa ? properties : [];

@@ -13,7 +13,7 @@ const RPC_MISMATCH = 0;
 const AUTH_ERROR = 1;
 const LAST_FRAGMENT = 2 ** 31;
 const AUTH_BYTES_MAX = 400;
-const AUTH_SYS_GIDS_MAX = 16;
+export const AUTH_SYS_GIDS_MAX = 16;
 
 export const AUTH_NONE = 0;
 export const AUTH_SYS = 1;
