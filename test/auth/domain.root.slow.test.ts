@@ -1,6 +1,6 @@
 /** Three nodes in a real Samba domain, set up by the commands of docs/operating/domain.md. The tests build on each other, in this order. */
 import assert from "node:assert/strict";
-import { chmodSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { appendFileSync, chmodSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { SMB2_LOCK, SMB2_WRITE } from "../../src/protocols/smb/wire/header.js";
 import {
@@ -60,7 +60,7 @@ describe("a cluster in an Active Directory domain", function () {
   const lab = useLab(
     {
       storage: "local",
-      shares: [{ name: "plans" }, { name: "open" }, { name: "private" }],
+      shares: [{ name: "plans" }, { name: "open" }, { name: "private" }, { name: "home" }],
       async prepare(at) {
         mkdirSync(join(at.directory, "bin"));
         writeFileSync(
@@ -74,11 +74,15 @@ describe("a cluster in an Active Directory domain", function () {
         const { host } = at.nodes[0];
         await follow(at, host, "On each host with winbind");
         await domain.startWinbind(host);
+        await domain.addNssLibrary(host);
+        await follow(at, host, "On each host with libnss-winbind");
+        chmodSync(host.path(join(at.mountPoint, "home")), 0o777);
         staff = (await follow(at, host, "With winbind running")).trim();
         [anna, ben] = [await domain.kinit("anna"), await domain.kinit("ben")];
       },
       config: ({ name }, at) => ({
         options: TIMING,
+        hostIds: true,
         domain: {
           name: "OFFICE",
           keytab: KEYTAB,
@@ -89,6 +93,7 @@ describe("a cluster in an Active Directory domain", function () {
           { name: "plans", path: join(at.mountPoint, "plans"), users: [staff] },
           { name: "open", path: join(at.mountPoint, "open") },
           { name: "private", path: join(at.mountPoint, "private"), acls: true },
+          { name: "home", path: join(at.mountPoint, "home"), modes: true, newFileMode: "0600" },
         ],
       }),
     },
@@ -163,6 +168,9 @@ describe("a cluster in an Active Directory domain", function () {
       )
     ).status;
 
+  const showUser = (name: string) =>
+    lab().client.run([...lab().holdfast, "--endpoints", lab().nodes[0].grpc, "users", "show", name]);
+
   const logged = (node: LabNode, line: RegExp) =>
     until(`${node.name} logs ${line}`, WITHIN_MS / 4, () => line.test(node.log(1_000)));
 
@@ -180,6 +188,7 @@ describe("a cluster in an Active Directory domain", function () {
         cluster: { id: "c", members },
         data,
         domain: settings,
+        hostIds: true,
         smb: { listen: "127.0.0.1:7003" },
       }),
     );
@@ -214,7 +223,7 @@ describe("a cluster in an Active Directory domain", function () {
     const found = await checkHost(n1);
     assert.match(
       found,
-      /Kerberos ok.*\ndomain controller ok.*\ndomain controller ok.*\nwinbind ok: this host is N1 in OFFICE/,
+      /Kerberos ok.*\ndomain controller ok.*\ndomain controller ok.*\nwinbind ok: this host is N1 in OFFICE.*\nname service ok: .* rid/,
     );
   });
 
@@ -291,6 +300,34 @@ describe("a cluster in an Active Directory domain", function () {
     await acl("--remove", "OFFICE\\ben");
     assert.equal(await smbclient(n1, "private", ticket(ben)), "ACCESS_DENIED");
     assert.equal(await smbclient(n1, "private", ticket(anna)), "ok");
+  });
+
+  it("gives a user the ids of the name service, also at nodes whose own does not know her", async () => {
+    const [n1, n2] = lab().nodes;
+    assert.equal(await smbclient(n1, "home", ticket(anna)), "ok");
+    assert.equal(await smbclient(n1, "home", ntlm("OFFICE\\anna", DOMAIN_PASSWORD)), "ok");
+    assert.equal(await smbclient(n1, "home", ticket(ben)), "ACCESS_DENIED");
+    assert.equal((await curl(n2, anna, "/home/h")).status, 200);
+    assert.equal((await curl(n2, ben, "/home/h")).status, 403);
+    const id = async (flag: string) =>
+      (await n1.host.must(["id", flag, "OFFICE\\anna"])).trim().split(" ").sort().join(" ");
+    const { stdout } = await showUser("OFFICE\\anna");
+    assert.match(stdout, new RegExp(`^n1 +${await id("-u")}:${await id("-g")} +${await id("-G")}$`, "m"));
+    assert.match(JSON.stringify(await lab().items("status")), /the name service fails for OFFICE/);
+  });
+
+  it("names a host that has another uid for a user, and a backend that leads to that", async () => {
+    const [, , n3] = lab().nodes;
+    appendFileSync(n3.host.path("/etc/passwd"), "OFFICE\\ben:x:3000:3000::/:/bin/sh\n");
+    appendFileSync(n3.host.path("/etc/group"), "office:x:3000:OFFICE\\ben\n");
+    const { code, stderr } = await showUser("OFFICE\\ben");
+    assert.match(`${code} ${stderr}`, /^3 The ids at n3 differ from those at n1/);
+    assert.equal((await curl(n3, ben, "/home/h")).status, 403);
+    await until("status names the hosts", WITHIN_MS, async () =>
+      /ben is different at n\d/.test(JSON.stringify(await lab().items("status"))),
+    );
+    await follow(lab(), n3.host, "On each host with libnss-winbind");
+    assert.match(await checkHost(n3), /name service fail: winbind's backend tdb/);
   });
 
   it("passes smbtorture's tests of expiry, renewal and binding", async () => {
@@ -456,6 +493,7 @@ describe("a cluster in an Active Directory domain", function () {
     assert.equal(await smbclient(n1, "open", ntlm("OFFICE\\ben", DOMAIN_PASSWORD)), "NO_LOGON_SERVERS");
     assert.equal(await smbclient(n1, "open", LOCAL_USER), "ok");
     assert.equal((await curl(n1, anna, "/plans/dav")).status, 200);
+    assert.equal((await curl(n1, anna, "/home/h")).status, 200);
     assert.match(
       await checkHost(n1),
       /domain controller warn: Cannot .*KDC[^]*winbind fail: winbind reaches no domain controller/,
