@@ -39,7 +39,7 @@ const FLOORS = {
   filenode: ["access", "acl", "auth", "coordinator", "modes", "rpc", "runtime", "vfs", "wire"],
   protocols: ["access", "acl", "auth", "filenode", "modes", "rpc", "runtime", "wire"],
   client: ["rpc", "runtime", "wire"],
-  admin: ["client", "wire"],
+  admin: ["acl", "client", "modes", "wire"],
   "admin-server": [
     "access",
     "auth",
@@ -51,7 +51,7 @@ const FLOORS = {
     "storage",
     "wire",
   ],
-  console: ["access", "acl", "admin", "auth", "client", "runtime", "wire"],
+  console: ["access", "acl", "admin", "auth", "client", "modes", "runtime", "wire"],
 };
 FLOORS.node = Object.keys(FLOORS);
 FLOORS.testing = Object.keys(FLOORS);
@@ -63,6 +63,7 @@ FLOORS.cli = [
   "client",
   "console",
   "fence",
+  "modes",
   "node",
   "protocols",
   "recovery",

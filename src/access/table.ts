@@ -93,6 +93,7 @@ export const RPCS: Readonly<Record<string, Rows>> = {
     ReadAudit: "operator",
     ListDirectories: "operator",
     CreateDirectory: "operator",
+    LookUpOwners: "operator",
   },
   "grpc.health.v1.Health": { Check: "client", Watch: "client", List: "client" },
   "grpc.reflection.v1.ServerReflection": { ServerReflectionInfo: "client" },
@@ -478,5 +479,9 @@ export const CONSOLE_ROUTES = {
   "GET /space": OF_PAGES,
   // Nor this: it could open a share to others.
   "POST /share": ["password"],
+  // Nor these, which have an operator's rights to all files.
+  "POST /owned-directory": ["password"],
+  "POST /permissions": ["password"],
+  "POST /restore": ["password"],
   "GET /audit": OF_PAGES,
 } as const satisfies Readonly<Record<string, readonly Credential[]>>;

@@ -39,6 +39,7 @@ export interface AdminCalls {
   ListSpace: [v1.IListSpaceRequest, Decoded<v1.IListSpaceReply>];
   ReadAudit: [v1.IReadAuditRequest, Decoded<v1.IReadAuditReply>];
   ListDirectories: [v1.IListDirectoriesRequest, Decoded<v1.IListDirectoriesReply>];
+  LookUpOwners: [v1.ILookUpOwnersRequest, Decoded<v1.ILookUpOwnersReply>];
   CreateDirectory: [v1.ICreateDirectoryRequest, Decoded<v1.ICreateDirectoryReply>];
 }
 

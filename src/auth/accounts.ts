@@ -136,6 +136,24 @@ export class ClusterAccounts implements Accounts {
     return wellKnown ?? this.sources.domain?.()?.lookupName(rest) ?? null;
   }
 
+  /** A user or group by name or number. A local user hides the host's of that name, even without a uid. */
+  async lookupOwner(
+    kind: "user" | "group",
+    key: string,
+  ): Promise<{ name: string; id: number; gid?: number } | null> {
+    const { userIds, gids } = this.membershipsNow();
+    const matches = (name: string, id?: number) =>
+      /^\d+$/.test(key) ? id === Number(key) : groupKey(name) === groupKey(key);
+    if (kind === "group") {
+      for (const [name, id] of gids) if (matches(name, id)) return { name, id };
+    } else
+      for (const { name, principal } of this.sources.members?.() ?? []) {
+        const ids = userIds.get(principal);
+        if (matches(name, ids?.uid)) return ids ? { name, id: ids.uid, gid: ids.gid } : null;
+      }
+    return this.sources.hostIds?.()?.nameService.owner(kind, key) ?? null;
+  }
+
   private posixOf(principal: string, groups: readonly string[]): Pick<Identity, "posix"> {
     const { userIds, gids } = this.membershipsNow();
     const ids = userIds.get(principal);

@@ -20,6 +20,8 @@ export interface Identity {
   readonly posix?: PosixIds;
   /** A domain user's ids, which may change during a login. It throws as `HostIds.ofDomainUser` does. */
   readonly hostIds?: () => PosixIds | undefined;
+  /** See `operatorIdentity`. */
+  readonly isOperator?: true;
   /** See `absentDomainUser`. */
   readonly groupsUnknown?: true;
 }
@@ -68,6 +70,12 @@ export function absentDomainUser(principal: string): Identity | undefined {
   const sid = sidOfPrincipal(principal);
   if (sid === null) return undefined;
   return { name: principal, sids: [sid, ...IMPLICIT_SIDS], groups: [], groupsUnknown: true };
+}
+
+/** An operator who has asked for the rights to all files: root under modes, an administrator under ACLs, and a writer of each share. */
+export function operatorIdentity(principal: string): Identity {
+  const sids = [WellKnownSid.BUILTIN_ADMINISTRATORS, ...IMPLICIT_SIDS];
+  return { name: principal, sids, groups: [], posix: { uid: 0, gid: 0, gids: [0] }, isOperator: true };
 }
 
 /** Administrators have all rights to every file, whatever its ACL says. */

@@ -63,6 +63,13 @@ export interface InDirectory {
   readonly parentLeaseKey?: Uint8Array;
 }
 
+const engines = new WeakMap<Session, SessionEngine>();
+
+/** For calls that the library does not offer to programs. */
+export function engineOf(session: Session): SessionEngine {
+  return engines.get(session) as SessionEngine;
+}
+
 /**
  * A client's session with the cluster: files are opened in it, and it outlives the servers that hold it. Made by
  * `connect`.
@@ -73,6 +80,7 @@ export class Session {
   readonly #onEnd: () => void;
 
   constructor(engine: SessionEngine, runtime: Runtime, onEnd: () => void = () => {}) {
+    engines.set(this, engine);
     this.#engine = engine;
     this.#runtime = runtime;
     this.#onEnd = onEnd;

@@ -95,7 +95,7 @@ export interface SpaceView {
   readonly availableBytes: number;
 }
 
-export interface ShareChange {
+export interface ShareChange extends Partial<PermissionsView> {
   readonly action: "add" | "set" | "reset" | "remove";
   readonly name: string;
   /** A line for each field that changes, as `holdfast shares set --set` takes it. */
@@ -222,6 +222,27 @@ export interface EntryView {
   readonly folder: boolean;
   readonly size: number;
   readonly changedMs: number;
+  /** On a share with modes. */
+  readonly permissions?: PermissionsView;
+}
+
+export interface DirectoryListing {
+  readonly entries: EntryView[];
+  readonly more: boolean;
+  /** Of the directory itself, on a share with modes. */
+  readonly permissions?: PermissionsView;
+}
+
+/** As shown or typed. In a `ShareChange` that turns modes on, they are for the share's root. */
+export interface PermissionsView {
+  readonly owner: string;
+  readonly group: string;
+  readonly mode: string;
+}
+
+export interface TreeChanged {
+  readonly summary: string;
+  readonly skipped: readonly { readonly file: string; readonly why: string }[];
 }
 
 export interface AclView {

@@ -9,12 +9,14 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { rewordError } from "../wire/reword.js";
 import type { AskedCluster } from "../admin/ask.js";
 import { dependentsOf } from "../admin/shares.js";
+import type { Session } from "../client/index.js";
 import { auditRequest, type Served } from "./audit.js";
 import { carryOut, plan } from "./changes.js";
 import { Collector, consolesOf } from "./collect.js";
 import { type Entry, reject, setPolicy, type Visitor } from "./entry.js";
 import { aclOf, versionsOf } from "./file-details.js";
 import { OpenFiles } from "./open-files.js";
+import { OperatorFiles } from "./operator-files.js";
 import type { Change, Picture, ShareChange, UserChange } from "./picture.js";
 import { recentAudit } from "./recent-audit.js";
 import { type OpenSession, ShareFiles } from "./share-files.js";
@@ -29,6 +31,7 @@ const SIGN_OF_LIFE_MS = 5_000;
 const RECHECK_EVERY_MS = 1_000;
 const WATCHERS_MAX = 100;
 const REQUEST_BYTES_MAX = 16_384;
+const PERMISSIONS = ["owner", "group", "mode"] as const;
 
 const SCRIPTS = [
   "main",
@@ -42,6 +45,7 @@ const SCRIPTS = [
   "mount-commands",
   "files",
   "file-details",
+  "file-forms",
   "users",
   "domain",
   "audit",
@@ -142,7 +146,13 @@ export class ConsoleServer {
     const { person, url } = served;
     const { context } = this.parts;
     const files = this.filesOf(served);
+    const asOperator = new OperatorFiles(context, () => this.parts.openSession(person, served.address, true));
     const path = url.searchParams.get("path") ?? "";
+    // With modes, an operator's own account could not even remove a home that she has just made.
+    const withRights = async <T>(use: (session: Session) => Promise<T>) =>
+      visitor.credential === "password" && (await asOperator.hasModes(path))
+        ? asOperator.withTree(({ session }) => use(session))
+        : use(await files.connected());
     switch (route) {
       case "GET /": {
         const part = this.page.get(url.pathname);
@@ -162,11 +172,27 @@ export class ConsoleServer {
         return json(response, await this.open.page(wanted, this.latest?.waits ?? [], files.names));
       }
       case "GET /folder":
-        return json(response, await files.list(path));
+        return json(response, await ((await asOperator.hasModes(path)) ? asOperator : files).list(path));
       case "GET /acl":
         return json(response, await aclOf(await files.connected(), path, files.names));
       case "GET /versions":
-        return json(response, { versions: await versionsOf(await files.connected(), path) });
+        return json(response, { versions: await withRights((session) => versionsOf(session, path)) });
+      case "POST /owned-directory": {
+        const typed = await fieldsOf(request, PERMISSIONS);
+        served.details = typed;
+        await asOperator.mkdir(path, typed);
+        return json(response, {});
+      }
+      case "POST /permissions": {
+        const typed = await fieldsOf(request, [...PERMISSIONS, "recursive"]);
+        served.details = typed;
+        return jsonWhenDone(response, asOperator.change(path, typed, typed.recursive === "1"));
+      }
+      case "POST /restore": {
+        const typed = await fieldsOf(request, ["as", "replace"]);
+        served.details = typed;
+        return jsonWhenDone(response, asOperator.restore(path, typed.as, typed.replace === "1"));
+      }
       case "GET /file":
         return files.download(path, request, response);
       case "PUT /file": {
@@ -178,10 +204,12 @@ export class ConsoleServer {
         await (await files.connected()).mkdir(path);
         return json(response, {});
       case "DELETE /file":
-        await (await files.connected()).remove(path, { directory: url.searchParams.get("folder") === "1" });
+        await withRights((session) =>
+          session.remove(path, { directory: url.searchParams.get("folder") === "1" }),
+        );
         return json(response, {});
       case "POST /rename":
-        await (await files.connected()).rename(path, url.searchParams.get("to") ?? "");
+        await withRights((session) => session.rename(path, url.searchParams.get("to") ?? ""));
         return json(response, {});
       case "POST /plan":
         return json(response, await plan(context, await changeOf(request)));
@@ -214,11 +242,11 @@ export class ConsoleServer {
         // A list of users that is cut short would be another list.
         const change = (await fieldsOf(
           request,
-          ["action", "name", "settings", "ifMissing"],
+          ["action", "name", "settings", "ifMissing", ...PERMISSIONS],
           Infinity,
         )) as ShareChange;
         served.details = { kind: `share ${change.action}`, target: change.name, settings: change.settings };
-        return json(response, await changeShare(context, change));
+        return json(response, await changeShare(context, change, asOperator));
       }
       case "GET /audit":
         return json(response, await recentAudit(context, files.names));
@@ -304,6 +332,12 @@ function eventOf(kind: string, value: object): string {
 
 function json(response: ServerResponse, value: object): void {
   response.writeHead(200, { "content-type": "application/json" }).end(JSON.stringify(value));
+}
+
+/** The walk of a tree may outlast the silence after which a connection is ended. */
+async function jsonWhenDone(response: ServerResponse, work: Promise<object>): Promise<void> {
+  response.setTimeout(0);
+  json(response, await work);
 }
 
 async function changeOf(request: IncomingMessage): Promise<Change> {

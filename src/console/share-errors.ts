@@ -12,6 +12,8 @@ export const LABELS: Readonly<Record<string, string>> = {
   acls: "Windows ACLs",
   modes: "POSIX modes",
   newFileMode: "Mode of new files",
+  snapshots: "Snapshots",
+  streams: "Named streams",
   encrypt: "Require encryption",
   hidden: "Hide from lists",
 };

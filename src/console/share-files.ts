@@ -1,15 +1,15 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { Session } from "../client/index.js";
+import type { Session, v1 } from "../client/index.js";
 import { num } from "../wire/format.js";
 import { download } from "./download.js";
 import { Names } from "./names.js";
-import type { EntryView } from "./picture.js";
+import type { DirectoryListing, EntryView } from "./picture.js";
 import { ReopenedFile } from "./reopened-file.js";
 
-const ENTRIES_SHOWN = 1_000;
+export const ENTRIES_SHOWN = 1_000;
 
 /** Opens a session with the cluster for a person whose browser is at `address`. */
-export type OpenSession = (person: string, address: string) => Promise<Session>;
+export type OpenSession = (person: string, address: string, asOperator?: boolean) => Promise<Session>;
 
 /** Told when a transfer went on at another node. */
 export type OnPause = (pause: { readonly node: string; readonly pauseMs: number }) => void;
@@ -25,7 +25,7 @@ export class ShareFiles {
     private readonly onPause: OnPause,
   ) {}
 
-  async list(path: string): Promise<{ readonly entries: EntryView[]; readonly more: boolean }> {
+  async list(path: string): Promise<DirectoryListing> {
     const session = await this.connected();
     if (path === "") {
       const entries = session.shares.map((name) => ({ name, folder: true, size: 0, changedMs: 0 }));
@@ -34,12 +34,7 @@ export class ShareFiles {
     const entries: EntryView[] = [];
     for await (const info of session.list(path)) {
       if (entries.length === ENTRIES_SHOWN) return { entries, more: true };
-      entries.push({
-        name: info.name ?? "",
-        folder: info.directory === true,
-        size: num(info.size),
-        changedMs: num(info.modifiedMs) - num(info.beforeEpochMs),
-      });
+      entries.push(entryView(info));
     }
     return { entries, more: false };
   }
@@ -87,4 +82,13 @@ export class ShareFiles {
     });
     return session;
   }
+}
+
+export function entryView(info: v1.IFileInfo): EntryView {
+  return {
+    name: info.name ?? "",
+    folder: info.directory === true,
+    size: num(info.size),
+    changedMs: num(info.modifiedMs) - num(info.beforeEpochMs),
+  };
 }

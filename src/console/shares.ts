@@ -1,8 +1,12 @@
 import { type AskedCluster, askAny, askEach, askInTurn, within } from "../admin/ask.js";
 import { applyShareChange, settingOf, shareValue } from "../admin/shares.js";
 import type { StatusRow } from "../admin/status.js";
+import { modesWarnings } from "../admin/tree/modes-warnings.js";
+import { changePermissions } from "../admin/tree/permissions.js";
+import type { OperatorTree } from "../admin/tree/tree.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { Names } from "./names.js";
+import type { OperatorFiles } from "./operator-files.js";
 import type {
   DirectoriesView,
   MountView,
@@ -19,6 +23,8 @@ import { inFormWords, isMissing, LABELS, OTHER_SETTINGS } from "./share-errors.j
 const SPACE_MS = 3_000;
 /** Well within the silence after which a node ends the browser's connection. */
 const SERVED_WITHIN_MS = 20_000;
+/** For a directory that is created. Its mode on the storage would keep all users out. */
+const NEW_ROOT = { uid: 0, gid: 0, mode: () => 0o755 };
 
 type Row = Pick<
   StatusRow,
@@ -111,11 +117,14 @@ export async function listSpace(cluster: AskedCluster): Promise<SpaceView[]> {
 /** Does what `holdfast shares` does. */
 export async function changeShare(
   cluster: AskedCluster,
-  { action, name, settings, ifMissing }: ShareChange,
+  { action, name, settings, ifMissing, owner = "", group = "", mode = "" }: ShareChange,
+  files: OperatorFiles,
 ): Promise<ShareChanged> {
   const fields = Object.fromEntries(
     settings.split("\n").flatMap((line) => (line.trim() === "" ? [] : [fieldOf(line.trim())])),
   );
+  const getsModes = fields["modes"] === true;
+  let root = getsModes ? await files.parse({ owner, group, mode }, action === "add") : {};
   const warnings: string[] = [];
   const change = { action, name, settings: fields, labels: LABELS };
   const apply = () => applyShareChange(cluster, change, (each) => warnings.push(each), SERVED_WITHIN_MS);
@@ -127,11 +136,18 @@ export async function changeShare(
       path,
       acls: fields["acls"] === true || fields["modes"] === true,
     });
+    root = { ...NEW_ROOT, ...root };
     return apply();
   };
   try {
     const lagging = await apply().catch(createAndApply);
     if (lagging.length > 0) warnings.push(`not in effect yet at ${lagging.join(", ")}`);
+    const setRoot = async (tree: OperatorTree) => {
+      await changePermissions(tree, `${name}:/`, root, false);
+      return modesWarnings(cluster, tree, name, action === "set");
+    };
+    const notSet = (error: Error) => [`its root keeps its owner and mode: ${error.message}`];
+    if (getsModes) warnings.push(...(await files.withTree(setRoot).catch(notSet)));
     return { warnings };
   } catch (error) {
     throw inFormWords(error, fields);

@@ -81,6 +81,8 @@ export interface PeerInfo {
   readonly principal: string;
   /** Of a domain user, whose groups come with the login. Read at each use. Absent: the node looks the principal up. */
   readonly identity?: Identity | undefined;
+  /** Throws if the peer may not have its `identity` now. It is called before each request. */
+  readonly checkIdentity?: () => void;
   readonly address: string;
   /** Absent: it comes with each call, the protocol checks the share's `Exposure` itself, or the node acts on its own. */
   readonly ingress?: Ingress | undefined;

@@ -77,6 +77,7 @@ export class Channel implements SessionChannel {
         protocol,
         ...auditedUser(principal, loginName),
         ...(authSys && { uid: authSys.uid }),
+        ...(this.owned?.identity?.isOperator && { asOperator: true }),
         address,
       };
       if (target !== null) auditCall(audit, client, { target, request, response, trail });
@@ -134,6 +135,7 @@ export class Channel implements SessionChannel {
   }
 
   private run(request: v1.IFileRequest, id: number, scope: CallScope): Promise<Reply> | Reply {
+    (this.owned?.peer ?? this.peer).checkIdentity?.();
     if (this.owned !== null && !request.reconnect) heardFrom(this.core, this.owned);
     if (request.ping) return request.ping.connected ? this.noteConnection(request) : this.ping();
     if (request.attach) return this.attach(request.attach);

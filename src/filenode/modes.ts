@@ -251,7 +251,7 @@ export class ModePermissions implements Permissions {
       errno: refusal ?? "EACCES",
       next: isNobody
         ? "an operator can give your account a uid with holdfast users"
-        : "its owner or root can change that with chmod or chown on an NFS mount",
+        : "its owner can change that, or an operator with holdfast files chmod or chown",
     });
   }
 }

@@ -53,11 +53,12 @@ async function resolveOnce(
   const share = request.share ?? "";
   const asked = request.path ?? "";
   const { posix } = caller.session.record;
-  // A POSIX session has no streams or case variants, and follows no link.
+  // A POSIX session has no case variants, and follows no link. Only an operator's has streams, in order to restore them.
+  const hasStreams = !posix || caller.session.identity?.isOperator;
   const features = core.featuresOf(share);
   const { file, stream } = parsePath(
     asked,
-    wanted.allowsStream && !posix ? features : copyOf(features, { streams: false }),
+    wanted.allowsStream && hasStreams ? features : copyOf(features, { streams: false }),
     !!wanted.allowsRoot,
   );
   const root = resolveShare(core, core.identityOf(caller.session), share, wanted.use);

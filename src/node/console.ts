@@ -10,6 +10,7 @@ import type { Users } from "../auth/users/users.js";
 import type { Runtime } from "../runtime/index.js";
 import { every } from "../runtime/wait.js";
 import { parseAddress } from "../wire/address.js";
+import { AS_OPERATOR } from "../wire/caller.js";
 import { type Certificates, dialSecurity } from "./certificates.js";
 import type { NodeConfig } from "./config.js";
 import { SESSION_PASS } from "./console-pass.js";
@@ -53,10 +54,11 @@ export async function startConsole(
   const others = config.cluster.members.map(({ grpc }) => grpc).filter((grpc) => grpc !== own);
   const context = { endpoints: [own, ...others], timeoutMs: RESPONSE_TIMEOUT_MS };
   const entry = new SignIn(users, () => rights?.consoleOperators ?? operators, runtime.clock);
-  const openSession = (person: string, address: string): Promise<Session> => {
+  const openSession = (person: string, address: string, asOperator = false): Promise<Session> => {
     const behalf = new Metadata();
     behalf.set(ON_BEHALF_OF, Buffer.from(person));
     behalf.set(FORWARDED_FOR, `${address}:0`);
+    if (asOperator) behalf.set(AS_OPERATOR, "1");
     // Without TLS a node's word counts for nothing. Each new connection of the session shows the pass again.
     const renew = () => behalf.set(SESSION_PASS, entry.sessionPass(person));
     renew();

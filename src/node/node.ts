@@ -34,6 +34,7 @@ import { directoryHandlers } from "./shares/share-directories.js";
 import { shareHandlers } from "./shares/shares-admin.js";
 import { startReplica } from "./start-replica.js";
 import { describeMetrics, metricsText } from "./telemetry.js";
+import { lookUpOwners } from "../admin-server/owners.js";
 import { userHandlers } from "../admin-server/users.js";
 import { version } from "../runtime/version.js";
 import { tellWaiting } from "./waiting.js";
@@ -272,6 +273,9 @@ async function assemble(
   };
   const handlers = {
     ...adminHandlers(admin),
+    LookUpOwners: unary((request: v1.ILookUpOwnersRequest) =>
+      lookUpOwners(rights.accounts, realClock, request),
+    ),
     ...shareHandlers({ ...admin, config, rights }),
     ...directoryHandlers({ ...admin, config, rights }),
     ...userHandlers({ ...admin, users, unguarded }),

@@ -345,7 +345,7 @@ export class Rights {
     const catalog = catalogOf(this.rules.shares, this.records, this.host, aliases, this.opened);
     this.inForce = withoutDoubted(catalog, this.doubted);
     const { shares, closed } = this.inForce;
-    this.judge = rightsOf([...shares, ...closed.map((name) => ({ name, users: [] }))]);
+    this.judge = rightsOf(shares, closed);
     this.expose();
     this.subscribers.tell();
   }

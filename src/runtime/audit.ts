@@ -11,6 +11,8 @@ export interface AuditEntry {
   readonly userName?: string | undefined;
   /** The uid of an NFS request, after squashing. */
   readonly uid?: number | undefined;
+  /** The call had an operator's rights to all files. */
+  readonly asOperator?: boolean | undefined;
   readonly address: string;
   readonly action: string;
   readonly share?: string | undefined;

@@ -130,6 +130,19 @@ export async function setLabels(
   return isKept ? after : before;
 }
 
+/** Labels a share's root with the mode that clients see now, unless it has a label. A chmod on the storage then leaves them alone. */
+export async function keepRootMode(
+  system: ExtendedAttributes | null,
+  root: string,
+  mode: number,
+): Promise<void> {
+  const stored = await system?.get(root, LABELS, BYTES);
+  const labels = decodeLabels(stored);
+  if (labels.mode !== undefined) return;
+  // A first label that a client sets meanwhile wins.
+  await system?.set(root, LABELS, encodeLabels({ ...labels, mode }), stored === null);
+}
+
 /** False: the storage has no extended attributes. */
 async function store(system: ExtendedAttributes | null, name: string, labels: PosixLabels): Promise<boolean> {
   if (system === null) return false;

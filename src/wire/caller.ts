@@ -1,6 +1,9 @@
 /** The principal of all clients of NFS exports without an account. No user or certificate can have it. */
 export const NFS_SYS = "nfs:sys";
 
+/** With this metadata, a stream of `FileService.Session` asks for a POSIX session with an operator's rights to all files. */
+export const AS_OPERATOR = "holdfast-as-operator";
+
 /** The part of a gRPC server call that identifies the caller. */
 interface AuthenticatedCall {
   getAuthContext?(): { sslPeerCertificate?: { subject?: { CN?: string | string[] } } };

@@ -110,5 +110,6 @@ export const services = {
     ReadAudit: [v1.ReadAuditRequest, v1.ReadAuditReply],
     ListDirectories: [v1.ListDirectoriesRequest, v1.ListDirectoriesReply],
     CreateDirectory: [v1.CreateDirectoryRequest, v1.CreateDirectoryReply],
+    LookUpOwners: [v1.LookUpOwnersRequest, v1.LookUpOwnersReply],
   }),
 } as const;

@@ -257,7 +257,8 @@ describe("a node without TLS", function () {
       assert.deepEqual(await admitted(download, "plans:/b"), []);
       assert.ok(existsSync(join(at.folder, "plans", "a")));
       const others = Object.keys(CONSOLE_ROUTES).filter(
-        (route) => !/^(GET \/(pass|file|)|POST \/(user|share))$/.test(route),
+        (route) =>
+          !/^(GET \/(pass|file|)|POST \/(user|share|owned-directory|permissions|restore))$/.test(route),
       );
       assert.deepEqual(await admitted(page, "plans:/b"), others);
     });

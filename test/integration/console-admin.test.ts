@@ -25,6 +25,7 @@ import { NfsTalker, overTcp } from "../protocols/nfs/client.js";
 import * as ops from "../protocols/nfs/operations.js";
 import { sambaConfig } from "../protocols/smb/samba.js";
 import { bin, ended, freePorts, TestCluster, until } from "./cluster.js";
+import { addHome, addHomeShare } from "./home-in-browser.js";
 
 const CHROMIUM = process.env["CHROMIUM"] ?? "/usr/bin/chromium";
 const WITHIN_MS = 60_000;
@@ -309,7 +310,8 @@ describe("the console's pages for administrators", function () {
     await field(/^Other settings/).fill("offlineFiles");
     await press("Add");
     assert.match(await rejection(), /^Other settings: offlineFiles is not FIELD=VALUE/);
-    await field(/^Other settings/).fill(`offlineFiles=manual\nsnapshots=${join(root(), "snapshots")}`);
+    await field(/^Other settings/).fill("offlineFiles=manual");
+    await field(/^Snapshots/).fill(join(root(), "snapshots"));
     await press("Add");
     assert.match(await rejection(), /^Directory: .*<b>absent at n\d: ENOENT/);
     await fitsEveryWidth("share-form");
@@ -336,7 +338,7 @@ describe("the console's pages for administrators", function () {
     await group("Users").getByRole("button", { name: "Remove this row" }).click();
     await typeAccount("Users", writers.join(","));
     await group("Writers").getByRole("textbox").fill(writers.join(","));
-    await field(/^Other settings/).fill(`snapshots=${join(root(), "snapshots")}`);
+    await field(/^Other settings/).fill("");
     await press("Save");
     await untilChanged();
     await row(SHARE)
@@ -642,6 +644,8 @@ describe("a share's whole life in the console of up --nfs", function () {
     await dialog().getByLabel("POSIX modes").check();
     await fitsEveryWidth("up-by-uid");
     await press("Save");
+    await dialog().getByText("accounts without a uid act as nobody: demo, k8s").waitFor();
+    await fitsEveryWidth("up-modes-warnings");
     await untilChanged();
     await row("plans").getByText("NFS to 127.0.0.9 by uid, with root").waitFor();
   });
@@ -653,5 +657,55 @@ describe("a share's whole life in the console of up --nfs", function () {
     await row("plans").waitFor({ state: "detached" });
     await assert.rejects(mount(), /NOENT/);
     assert.ok(existsSync(root("plans", "from NFS")));
+  });
+
+  it("adds a home share and a home, changes its permissions, and restores a file", async () => {
+    const snapshots = root("snapshots");
+    const then = join(snapshots, "@GMT-2026.01.31-23.00.00");
+    mkdirSync(then, { recursive: true });
+    await addHomeShare(page, { name: "home", network: "127.0.0.0/8", snapshots }, () =>
+      fitsEveryWidth("home-share"),
+    );
+    await addHome(page, "home", "anna", "2001:100", () => fitsEveryWidth("home-new"));
+    await page.getByText("This directory: root:root 0755").waitFor();
+    await row("anna").getByText("2001:100 0700").waitFor();
+    assert.equal(statSync(root("home")).mode & 0o777, 0o700);
+
+    writeFileSync(root("home", "anna", "thesis"), "text");
+    await row("anna").getByRole("button", { name: "Permissions…" }).click();
+    await field("Owner").fill("ben");
+    await press("Save");
+    assert.match(await rejection(), /^no user "ben" has a uid/);
+    await field("Owner").fill("2002");
+    await field("Group").fill("3000");
+    await field("Mode").fill("u=rwX,g=rX,o=");
+    await dialog().getByLabel("Also everything in it").check();
+    await fitsEveryWidth("home-permissions");
+    await press("Save");
+    await untilChanged();
+
+    assert.equal(spawnSync("cp", ["-a", root("home", "anna"), then]).status, 0);
+    await row("anna").getByRole("link").click();
+    await page.getByText("This directory: 2002:3000 0750").waitFor();
+    await row("thesis").getByRole("button", { name: "Delete" }).click();
+    await press("Delete");
+    await page.getByText("This directory is empty.").waitFor();
+    await page.getByRole("button", { name: "Restore…" }).click();
+    await field("Name").fill("thesis");
+    await fitsEveryWidth("home-restore");
+    await press("Restore");
+    await untilChanged();
+    await row("thesis").getByText("2002:3000 0640").waitFor();
+    await fitsEveryWidth("home-files");
+
+    writeFileSync(root("home", "anna", "thesis"), "damaged");
+    await row("thesis").getByRole("button", { name: "Details" }).click();
+    await press("Restore…");
+    await press("Restore");
+    assert.match(await rejection(), /thesis exists/);
+    await dialog().getByLabel("Replace files that exist").check();
+    await press("Restore");
+    await untilChanged();
+    assert.equal(readFileSync(root("home", "anna", "thesis"), "utf8"), "text");
   });
 });

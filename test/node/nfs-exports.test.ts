@@ -102,7 +102,7 @@ describe("NFS exports", () => {
       );
     assert.deepEqual(warnings({ nfs: [ANNA], users: ["user:anna"] }), []);
     assert.deepEqual(warnings({ nfs: [ANNA] }, { nfs: undefined }), [
-      "it has NFS exports, and nfs.listen is not set",
+      "it has NFS exports, and nfs.listen is not set (holdfast up sets it with --nfs)",
     ]);
     assert.deepEqual(warnings({ nfs: [ANNA], users: [] }), [
       "the NFS export to 192.0.2.0/25 serves nobody: user:anna is not among the share's users",

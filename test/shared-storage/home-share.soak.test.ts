@@ -43,8 +43,9 @@ describe("the set-up guide's NFS home share and SMB share, with Ceph on the same
     await site().setUp({ ports, "settings.shares": settings.shares });
     guest = await Guest.start(site().network, { kernel: "uml", address: "10.77.0.50" });
     await guest.must(bash(step("5.")), { env: { PASSWD: PASSWORD } });
-    for (const commands of commandsOf("operating/setting-up", "Home directories"))
-      await script(guest, commands);
+    const [makeHomes, mount = ""] = commandsOf("operating/setting-up", "Home directories");
+    await site().quietly(site().operator, makeHomes);
+    await script(guest, mount);
     assert.equal(
       await as(ANNA, "cd /home/anna; umask 077; echo secret >key; mkfifo pipe; ln -s key link"),
       "",

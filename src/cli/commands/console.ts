@@ -4,7 +4,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { PrintedAddress } from "../../console/entry.js";
 import { ConsoleServer } from "../../console/server.js";
-import { openSession } from "../connect.js";
+import { openOperatorSession, openSession } from "../connect.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { requestedBy } from "./schedule.js";
@@ -26,7 +26,11 @@ export async function consoleOnLoopback(context: CliContext, port: number): Prom
   const console = new ConsoleServer({
     context,
     entry,
-    openSession: () => openSession(context, { clientName: "console", deadlineMs: context.fileTimeoutMs }),
+    openSession: (_person, _address, asOperator) =>
+      (asOperator ? openOperatorSession : openSession)(context, {
+        clientName: "console",
+        deadlineMs: context.fileTimeoutMs,
+      }),
   });
   http.on("request", console.serve);
   return {

@@ -51,26 +51,47 @@ export async function stat(context: CliContext, file: string): Promise<number> {
 }
 
 /** `holdfast files rm share:/path`; an empty directory with -d. */
-export async function remove(context: CliContext, file: string, directory: boolean): Promise<number> {
-  return withSession(context, async (session) => {
-    try {
-      await session.remove(remote(file), { directory });
-    } catch (error) {
-      if (error instanceof HoldfastError && error.code === ErrorCode.FILE_IS_A_DIRECTORY) {
-        throw new HoldfastError(error.code, error.message, { next: `holdfast files rm -d ${quoted(file)}` });
+export async function remove(
+  context: CliContext,
+  file: string,
+  directory: boolean,
+  asOperator = false,
+): Promise<number> {
+  return withSession(
+    context,
+    async (session) => {
+      try {
+        await session.remove(remote(file), { directory });
+      } catch (error) {
+        if (error instanceof HoldfastError && error.code === ErrorCode.FILE_IS_A_DIRECTORY) {
+          throw new HoldfastError(error.code, error.message, {
+            next: `holdfast files rm -d ${quoted(file)}`,
+          });
+        }
+        throw error;
       }
-      throw error;
-    }
-    return EXIT.ok;
-  });
+      return EXIT.ok;
+    },
+    asOperator,
+  );
 }
 
 /** `holdfast files mv share:/from share:/to`. */
-export async function move(context: CliContext, from: string, to: string, replace: boolean): Promise<number> {
-  return withSession(context, async (session) => {
-    await session.rename(remote(from), inDirectory(remote(to), from), { replace });
-    return EXIT.ok;
-  });
+export async function move(
+  context: CliContext,
+  from: string,
+  to: string,
+  replace: boolean,
+  asOperator = false,
+): Promise<number> {
+  return withSession(
+    context,
+    async (session) => {
+      await session.rename(remote(from), inDirectory(remote(to), from), { replace });
+      return EXIT.ok;
+    },
+    asOperator,
+  );
 }
 
 /** `holdfast files mkdir share:/folder`. */

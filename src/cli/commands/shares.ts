@@ -123,12 +123,16 @@ export function settingsFrom(
   return Object.fromEntries(settings);
 }
 
-/** Who may read and write a share, by its lists. */
-async function accessTo(context: CliContext, name: string): Promise<string> {
+async function settingsOf(context: CliContext, name: string): Promise<Row["settings"] | undefined> {
   const { shares } = await askAny(context, "ListShares", { stale: false });
   const share = shares.find((each) => shareKey(each.name) === shareKey(name));
-  if (share === undefined) return "no such share";
-  const { users, writers } = JSON.parse(share.settings) as Row["settings"];
+  return share && (JSON.parse(share.settings) as Row["settings"]);
+}
+
+/** Who may read and write a share, by its lists. */
+function accessBy(settings: Row["settings"] | undefined): string {
+  if (settings === undefined) return "no such share";
+  const { users, writers } = settings;
   return printable(`read: ${listText(users)}; write: ${listText(writers ?? users)}`);
 }
 
@@ -149,7 +153,7 @@ export async function changeShare(
     );
   const warn = (warning: string) => context.say(`warning: ${warning}`);
   const showsAccess = ["add", "set", "reset"].includes(action) && ["table", "wide"].includes(context.output);
-  const before = showsAccess ? await accessTo(context, name) : "";
+  const before = showsAccess ? await settingsOf(context, name) : undefined;
   const lagging = await applyShareChange(context, { action, name, settings, labels }, warn, SERVED_WITHIN_MS);
   const outcome = {
     add: "added",
@@ -160,11 +164,12 @@ export async function changeShare(
   }[action];
   printResponse(context, { kind: "ShareChange", share: name, action, lagging }, `share ${name} ${outcome}`);
   if (showsAccess) {
-    context.say(`  before: ${before}`);
+    context.say(`  before: ${accessBy(before)}`);
     // The change is made, so a failure to read it back must not fail the command.
-    context.say(
-      `  now:    ${await accessTo(context, name).catch(() => "unknown. Next: holdfast shares list")}`,
-    );
+    const now = await settingsOf(context, name).catch(() => null);
+    context.say(`  now:    ${now === null ? "unknown. Next: holdfast shares list" : accessBy(now)}`);
+    if (now?.modes && !before?.modes && lagging.length === 0)
+      await (await import("../files/as-operator.js")).warnOfModes(context, name, before !== undefined);
   }
   if (lagging.length === 0) return EXIT.ok;
   context.say(`not in effect yet at ${lagging.join(", ")}. Next: holdfast status`);

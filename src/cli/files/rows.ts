@@ -3,10 +3,13 @@ import type { v1 } from "../../client/index.js";
 import { num, time } from "../../wire/format.js";
 import type { Column } from "../output.js";
 
+/** Only POSIX sessions are shown these. */
+const SPECIAL_TYPES = ["symlink", "fifo", "socket"] as const;
+
 /** A file as lists and documents show it. */
 export interface FileRow {
   name: string;
-  type: "file" | "directory";
+  type: "file" | "directory" | (typeof SPECIAL_TYPES)[number];
   size: number;
   modified: string | null;
   created: string | null;
@@ -29,7 +32,8 @@ export const COLUMNS: readonly Column<FileRow>[] = [
 export function toRow(info: v1.IFileInfo, name = info.name ?? ""): FileRow {
   return {
     name,
-    type: info.directory === true ? "directory" : "file",
+    type:
+      info.directory === true ? "directory" : (SPECIAL_TYPES.find((type) => info.posix?.[type]) ?? "file"),
     size: num(info.size),
     modified: time(num(info.modifiedMs) - num(info.beforeEpochMs)),
     created: time(num(info.createdMs) - num(info.createdBeforeEpochMs)),

@@ -1,7 +1,7 @@
 import { basename } from "node:path";
 import { setFlagsFromString } from "node:v8";
 import type { Session } from "../../client/index.js";
-import { openSession } from "../connect.js";
+import { openOperatorSession, openSession } from "../connect.js";
 import { type CliContext, usageError } from "../context.js";
 
 /** Takes back at an interrupt what would be left behind; answers how to forget it. */
@@ -17,11 +17,12 @@ export const READER_AWAY_MS = 5_000;
 export async function withSession<T>(
   context: CliContext,
   run: (session: Session, onInterrupt: OnInterrupt) => Promise<T>,
+  asOperator = false,
 ): Promise<T> {
   // The engine counts buffers as its own memory, and lets a small heap grow by a few megabytes between two collections: a gigabyte on
   // its way would have it look through all that is loaded a hundred times. Nothing for a node, whose heap is large.
   setFlagsFromString("--heap-growing-percent=1000");
-  const session = await openSession(context, {
+  const session = await (asOperator ? openOperatorSession : openSession)(context, {
     clientName: `holdfast-cli/${process.pid}`,
     // For finding a node: a cluster that is not there shall not take minutes to say so. Calls have their own.
     deadlineMs: context.timeoutMs,

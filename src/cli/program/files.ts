@@ -1,9 +1,11 @@
 import { type Command, Option } from "commander";
+import type { RestoreOptions } from "../../admin/tree/restore.js";
 import type { AclOptions } from "../files/acl.js";
 import { action } from "./action.js";
 import { addCommand } from "./help.js";
 
 const commands = () => import("../commands/files.js");
+const asOperator = () => import("../files/as-operator.js");
 
 /** `files` and what it does with them. */
 export function addFiles(program: Command): void {
@@ -15,9 +17,15 @@ export function addFiles(program: Command): void {
   addCommand(files, "ls [directory]", {
     does: "List a directory, or the shares",
     examples: ["holdfast files ls demo:/"],
-  }).action(
-    action<[string | undefined]>(async (context, directory) => (await commands()).ls(context, directory)),
-  );
+  })
+    .option("-l, --long", "show modes and owners; for operators")
+    .action(
+      action<[string | undefined, { long?: boolean }]>(async (context, directory, o) =>
+        o.long && directory !== undefined
+          ? (await asOperator()).listLong(context, directory)
+          : (await commands()).ls(context, directory),
+      ),
+    );
   addCommand(files, "put <local> <target>", {
     does: "Copy a local file (or - for stdin) into a share",
     examples: ["holdfast files put report.pdf demo:/", "holdfast files put -r photos demo:/photos"],
@@ -57,9 +65,10 @@ export function addFiles(program: Command): void {
     globals: "cluster",
   })
     .option("-d, --directory", "remove an empty directory")
+    .option("--as-operator", "whatever its permissions")
     .action(
-      action<[string, { directory?: boolean }]>(async (context, file, o) =>
-        (await commands()).remove(context, file, o.directory ?? false),
+      action<[string, { directory?: boolean; asOperator?: boolean }]>(async (context, file, o) =>
+        (await commands()).remove(context, file, o.directory ?? false, o.asOperator),
       ),
     );
   addCommand(files, "mv <from> <to>", {
@@ -68,9 +77,10 @@ export function addFiles(program: Command): void {
     globals: "cluster",
   })
     .option("--replace", "replace an existing target")
+    .option("--as-operator", "whatever its permissions")
     .action(
-      action<[string, string, { replace?: boolean }]>(async (context, a, b, o) =>
-        (await commands()).move(context, a, b, o.replace ?? false),
+      action<[string, string, { replace?: boolean; asOperator?: boolean }]>(async (context, a, b, o) =>
+        (await commands()).move(context, a, b, o.replace ?? false, o.asOperator),
       ),
     );
   addCommand(files, "attrib <file>", {
@@ -89,7 +99,47 @@ export function addFiles(program: Command): void {
     does: "Create a directory",
     examples: ["holdfast files mkdir demo:/photos"],
     globals: "cluster",
-  }).action(action<[string]>(async (context, directory) => (await commands()).mkdir(context, directory)));
+  })
+    .option("--owner <user[:group]>", "its owner; for operators")
+    .option("--mode <mode>", "its mode, 700 with --owner; for operators")
+    .action(
+      action<[string, { owner?: string; mode?: string }]>(async (context, directory, o) =>
+        (o.owner ?? o.mode) === undefined
+          ? (await commands()).mkdir(context, directory)
+          : (await asOperator()).mkdirOwned(context, directory, o),
+      ),
+    );
+  addForOperators(files);
+}
+
+function addForOperators(files: Command): void {
+  for (const [name, what, example] of [
+    ["chown", "owner", "anna:staff"],
+    ["chmod", "mode", "u=rwX,go="],
+  ] as const)
+    addCommand(files, `${name} <${what}> <file>`, {
+      does: `Change a file's ${what}; for operators`,
+      examples: [`holdfast files ${name} -R ${example} home:/anna`],
+    })
+      .option("-R, --recursive", "also everything in a directory")
+      .action(
+        action<[string, string, { recursive?: boolean }]>(async (context, value, file, o) =>
+          (await asOperator())[name](context, value, file, o.recursive ?? false),
+        ),
+      );
+  addCommand(files, "restore <file>", {
+    does: "Copy files back from a snapshot; for operators",
+    examples: ["holdfast files restore home:/anna/thesis"],
+  })
+    .option("--snapshot <name>", "default: the newest that has it")
+    .option("--as <name>", "another name in its directory")
+    .option("--replace", "replace files that exist")
+    .option("--force", "also into directories that now admit other users")
+    .action(
+      action<[string, RestoreOptions]>(async (context, file, o) =>
+        (await asOperator()).restoreFile(context, file, o),
+      ),
+    );
 }
 
 function addAcl(files: Command): void {

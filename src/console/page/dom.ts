@@ -62,6 +62,10 @@ export function textInput(props: Props): HTMLInputElement {
   });
 }
 
+export function labelled(label: string, input: Element): Element {
+  return el("label", { class: "field" }, label, input);
+}
+
 /** A table; on a phone it shows the first `narrow` columns and the last. */
 export function table(
   headings: readonly string[],

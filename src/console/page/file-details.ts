@@ -7,7 +7,12 @@ import { bytes, clock, date, visible } from "./words.js";
 type Link = (path: string, isDirectory: boolean, text: string) => Element;
 
 /** Shows the ACL and the previous versions of a file or directory. */
-export function showDetails(path: string, { name, folder }: EntryView, link: Link): void {
+export function showDetails(
+  path: string,
+  { name, folder, permissions }: EntryView,
+  link: Link,
+  restore: (path: string) => Element,
+): void {
   const section = <View>(title: string, route: string, draw: (view: View) => Element[]) => {
     const body = el("div", {}, faint("Loading"));
     ask<View>("GET", `${route}?path=${encodeURIComponent(path)}`).then(
@@ -22,19 +27,20 @@ export function showDetails(path: string, { name, folder }: EntryView, link: Lin
       {},
       el("td", {}, link(version.path, folder, `${date(version.snapshotMs)}, ${clock(version.snapshotMs)}`)),
       el("td", { class: "number" }, folder ? "–" : bytes(version.size)),
+      el("td", { class: "actions" }, restore(version.path)),
     );
   const versionList = ({ versions }: { versions: VersionView[] | null }) => {
     if (versions === null)
       return [faint("None: they need the share's setting snapshots, and a path outside a snapshot.")];
     if (versions.length === 0) return [faint("No recent snapshot has it.")];
-    return [table(["Snapshot", "Size"], 2, el("tbody", {}, ...versions.map(versionRow)))];
+    return [table(["Snapshot", "Size", ""], 2, el("tbody", {}, ...versions.map(versionRow)))];
   };
   tell(
     name,
     el(
       "div",
       { class: "broad" },
-      section("Permissions", "/acl", acl),
+      permissions === undefined && section("Permissions", "/acl", acl),
       section("Previous Versions", "/versions", versionList),
     ),
   );

@@ -1,11 +1,14 @@
-import type { EntryView } from "../picture.js";
+import type { DirectoryListing, EntryView, PermissionsView } from "../picture.js";
 import { button, el, keep, table } from "./dom.js";
 import { showDetails } from "./file-details.js";
+import { askOwnedDirectory, askPermissions, askRestore } from "./file-forms.js";
 import { downloadUrl, isElsewhere, nextWord, urlOf, watchNode } from "./live.js";
 import { ask, askText, confirmed, tell } from "./question.js";
 import { bytes, day, pause, visible } from "./words.js";
 
 const at = (path: string) => `path=${encodeURIComponent(path)}`;
+const isInSnapshot = (path: string) => /^[^:]*:\/\.holdfast-snapshots(\/|$)/.test(path);
+const permissionsText = ({ owner, group, mode }: PermissionsView) => visible(`${owner}:${group} ${mode}`);
 
 async function downloadElsewhere(click: Event, path: string): Promise<void> {
   if (!isElsewhere()) return;
@@ -32,6 +35,7 @@ export function filesPage(): {
   const tools = el(
     "div",
     { class: "tools" },
+    button("Restore…", () => askRestore(child, refresh), "plain"),
     button("New directory", () => void newDirectory(), "plain"),
     button("Upload", () => picker.click(), "main"),
     picker,
@@ -39,35 +43,43 @@ export function filesPage(): {
   const rows = el("tbody");
   const note = el("p", { class: "lead", role: "status" });
   const heading = el("h2", {});
+  const ofDirectory = el("p", { class: "faint", hidden: true });
   const uploads = el("div", { class: "card", hidden: true });
   const root = el(
     "div",
     {},
     el("div", { class: "top" }, crumbs, tools),
+    ofDirectory,
     uploads,
     heading,
     table(["Name", "Size", "Modified", ""], 2, rows),
     note,
   );
   let here = "";
+  let listed: Promise<void> = Promise.resolve();
+  let hasModes = false;
 
   const child = (name: string) =>
     here === "" ? `${name}:/` : `${here}${here.endsWith("/") ? "" : "/"}${name}`;
 
-  const refresh = async () => {
+  const refresh = async (): Promise<void> => {
     const path = here;
     const response = await fetch(urlOf(`/folder?${at(path)}`)).catch(() => null);
     if (response === null) return void nextWord().then(refresh);
     const {
       entries = [],
       more,
+      permissions,
       error,
-    } = (await response.json()) as {
-      entries?: EntryView[];
-      more?: boolean;
-      error?: string;
-    };
+    } = (await response.json()) as Partial<DirectoryListing> & { error?: string };
     if (path !== here) return;
+    hasModes = permissions !== undefined;
+    ofDirectory.hidden = !hasModes || isInSnapshot(path);
+    if (permissions)
+      ofDirectory.replaceChildren(
+        `This directory: ${permissionsText(permissions)} `,
+        permissionsButton(path, true, permissions),
+      );
     entries.sort(
       (a, b) =>
         Number(b.folder) - Number(a.folder) || a.name.localeCompare(b.name, undefined, { numeric: true }),
@@ -78,23 +90,34 @@ export function filesPage(): {
       (entries.length === 0 ? "This directory is empty." : more ? "Only the first thousand are shown." : "");
   };
 
+  const restoreButton = (path: string) => button("Restore…", () => askRestore(path, refresh));
+  const permissionsButton = (path: string, isDirectory: boolean, present: PermissionsView) =>
+    button("Permissions…", () => askPermissions(path, isDirectory, present, refresh));
+
   const row = (entry: EntryView): Element => {
     const path = child(entry.name);
     const name = link(path, entry.folder, entry.name);
     const actions = el(
       "td",
       { class: "actions" },
-      button("Details", () => showDetails(path, entry, link)),
+      button("Details", () => showDetails(path, entry, link, restoreButton)),
     );
-    if (here !== "")
+    if (isInSnapshot(here)) actions.append(restoreButton(path));
+    else if (here !== "")
       actions.append(
+        entry.permissions ? permissionsButton(path, entry.folder, entry.permissions) : "",
         button("Rename", () => void rename(entry)),
         button("Delete", () => void remove(entry)),
       );
     return el(
       "tr",
       {},
-      el("td", { class: entry.folder ? "path folder" : "path" }, name),
+      el(
+        "td",
+        { class: entry.folder ? "path folder" : "path" },
+        name,
+        entry.permissions && el("span", { class: "under" }, permissionsText(entry.permissions)),
+      ),
       el("td", { class: "number" }, entry.folder ? "–" : bytes(entry.size)),
       el("td", { class: "wide" }, day(entry.changedMs)),
       actions,
@@ -111,6 +134,8 @@ export function filesPage(): {
   };
 
   const newDirectory = async () => {
+    await listed;
+    if (hasModes) return askOwnedDirectory(child, refresh);
     const name = await askText("New directory", "Name", "", "Create");
     if (name) await attempt("The directory was not created", () => ask("POST", `/folder?${at(child(name))}`));
   };
@@ -191,7 +216,8 @@ export function filesPage(): {
       here = path;
       for (const line of uploads.querySelectorAll(".done")) line.remove();
       uploads.hidden = uploads.childElementCount === 0;
-      tools.hidden = path === "";
+      tools.hidden = path === "" || isInSnapshot(path);
+      ofDirectory.hidden = true;
       heading.textContent = path === "" ? "All shares" : "Contents";
       const parts = path.split("/").filter((part) => part !== "");
       crumbs.replaceChildren(
@@ -204,7 +230,7 @@ export function filesPage(): {
           ];
         }),
       );
-      void refresh();
+      listed = refresh();
     },
     paused(node, ms) {
       for (const story of uploads.querySelectorAll(".upload:not(.done) .story"))

@@ -1,5 +1,6 @@
-import type { ShareChange, ShareChanged, ShareDefinition, UserView } from "../picture.js";
-import { el, textInput } from "./dom.js";
+import type { PermissionsView, ShareChange, ShareChanged, ShareDefinition, UserView } from "../picture.js";
+import { el, labelled, textInput } from "./dom.js";
+import { permissionInputs } from "./file-forms.js";
 import { ask, askForm, tell } from "./question.js";
 import { directoriesIn, directoryControl } from "./share-directory.js";
 import {
@@ -17,6 +18,7 @@ type Settings = ShareDefinition["settings"];
 export const SWITCHES = [
   { field: "acls", label: "Windows ACLs", tag: "ACLs" },
   { field: "modes", label: "POSIX modes", tag: "modes" },
+  { field: "streams", label: "Named streams", tag: "streams" },
   { field: "encrypt", label: "Require encryption", tag: "encrypted" },
   { field: "hidden", label: "Hide from lists", tag: "hidden" },
 ] as const;
@@ -74,21 +76,37 @@ export async function askShare(share: ShareDefinition | null, changed: () => Pro
     exportsControl(exportsOf(settings), users),
   ];
   const switches = SWITCHES.map(({ field, label }): Control => {
-    const box = el("input", { type: "checkbox", checked: settings[field] === true });
+    const box = el("input", {
+      type: "checkbox",
+      name: field,
+      checked: settings[field] === true,
+      disabled: share !== null && field === "streams",
+    });
     return {
       field,
       root: el("label", { class: "check" }, box, label),
       value: () => (box.checked ? "true" : ""),
     };
   });
-  const { newFileMode = "", ...rest } = settings;
+  const { newFileMode = "", snapshots = "", ...rest } = settings;
   const modeInput = textInput({ value: newFileMode as string, placeholder: "0644" });
   const mode: Control = {
     field: "newFileMode",
     root: labelled("Mode of new files, if modes are on", modeInput),
     value: () => modeInput.value.trim(),
   };
-  const controls = [...lists, ...switches, mode];
+  const snapshotsInput = textInput({
+    value: snapshots as string,
+    placeholder: share === null && ".snap on CephFS",
+    disabled: share !== null,
+  });
+  const snapshotsControl: Control = {
+    field: "snapshots",
+    root: labelled("Snapshots, the directory in which the storage shows them", snapshotsInput),
+    value: () => snapshotsInput.value.trim(),
+  };
+  const rootDirectory = rootControl(share === null);
+  const controls = [...lists, ...switches, mode, snapshotsControl];
   const before = controls.map((control) => control.value());
   const othersBefore = otherSettings(rest);
   const others = el(
@@ -100,10 +118,15 @@ export async function askShare(share: ShareDefinition | null, changed: () => Pro
     ...(directory === null ? [] : [labelled("Name", name), directory.root]),
     ...lists.map(({ root }) => root),
     el("div", { class: "field switches" }, ...switches.map(({ root }) => root)),
+    rootDirectory.root,
     mode.root,
+    snapshotsControl.root,
     labelled("Other settings, a FIELD=VALUE on each line", others),
   ];
   const form = el("div", { class: "broad share-form" }, ...content);
+  form.addEventListener("change", () => {
+    rootDirectory.root.hidden = settings["modes"] === true || !form.querySelector("[name=modes]:checked");
+  });
   askForm(
     share === null ? "Add share" : `Change ${share.name}`,
     [form],
@@ -120,7 +143,13 @@ export async function askShare(share: ShareDefinition | null, changed: () => Pro
       const action = share === null ? "add" : "set";
       const ifMissing = directory?.creates() ? "create" : "";
       return send(
-        { action, name: share?.name ?? name.value.trim(), settings: lines.join("\n"), ifMissing },
+        {
+          action,
+          name: share?.name ?? name.value.trim(),
+          settings: lines.join("\n"),
+          ifMissing,
+          ...rootDirectory.value(),
+        },
         changed,
       ).catch((error: Error) => {
         markField(form, error.message);
@@ -128,6 +157,26 @@ export async function askShare(share: ShareDefinition | null, changed: () => Pro
       });
     },
   );
+}
+
+/** Owner, group and mode of a share's root. It is shown once modes are turned on. */
+function rootControl(isNew: boolean): { root: HTMLElement; value(): PermissionsView } {
+  const kept = { owner: "as it is", group: "as it is", mode: "as it is" };
+  const inputs = permissionInputs(isNew ? { owner: "root", group: "root", mode: "0755" } : kept);
+  const effect = isNew
+    ? "With these, users enter the share and only operators add to its root. A directory that exists keeps what you leave empty."
+    : "Users lose the right to change what they have saved over SMB or WebDAV, until you give it to them under Files.";
+  const legend = el("legend", {}, "Root directory");
+  return {
+    ...inputs,
+    root: el(
+      "fieldset",
+      { class: "field", hidden: true },
+      legend,
+      inputs.root,
+      el("p", { class: "faint" }, effect),
+    ),
+  };
 }
 
 /** A line that was deleted restores its field's default. */
@@ -144,8 +193,4 @@ function markField(form: Element, error: string): void {
     const label = (field.querySelector("legend, label") ?? field).firstChild?.textContent?.split(",")[0];
     field.classList.toggle("rejected", !!label && error.startsWith(label));
   }
-}
-
-function labelled(label: string, input: Element): Element {
-  return el("label", { class: "field" }, label, input);
 }

@@ -117,11 +117,6 @@ export function sharesPage(): { readonly root: HTMLElement; begin(): void; show(
           { class: "under" },
           ...(path ?? "").split(/(?<=\/)/).flatMap((part) => [visible(part), el("wbr")]),
         ),
-        ...(view?.mounts ?? []).filter(({ health }) => health !== "healthy").map(mountProblem),
-        ...(view?.warnings ?? []).map(({ nodes, text }) =>
-          problem(nodes.length === 0 ? "warning" : `${nodes.join(", ")}: warning`, "warn", text),
-        ),
-        definition?.withheld ? problem("withheld", "bad", definition.withheld) : null,
       ),
       el("td", { class: "number" }, ...spaceCell(space)),
       el("td", { class: "wide wrap" }, ...(definition === undefined ? ["–"] : usersCell(definition))),
@@ -137,6 +132,15 @@ export function sharesPage(): { readonly root: HTMLElement; begin(): void; show(
         action("Change…", definition, (share) => void askShare(share, readDefinitions)),
         action("Remove…", definition, remove),
         definition?.overridesFile && el("div", {}, action("Reset to the file…", definition, reset)),
+      ),
+      el(
+        "td",
+        { class: "problems" },
+        ...(view?.mounts ?? []).filter(({ health }) => health !== "healthy").map(mountProblem),
+        ...(view?.warnings ?? []).map(({ nodes, text }) =>
+          problem(nodes.length === 0 ? "warning" : `${nodes.join(", ")}: warning`, "warn", text),
+        ),
+        definition?.withheld ? problem("withheld", "bad", definition.withheld) : null,
       ),
     );
   };

@@ -29,7 +29,9 @@ export async function openSession(
   checkVersion(request.protocolVersion);
   checkTakesSessions(core);
   if (request.sessionId) needFeature(core, "chosenSessionIds", "session ids of the caller's choice");
-  if (request.posix) needFeature(core, "posix", "POSIX sessions");
+  // An operator must follow no link that a user has made.
+  const posix = request.posix || peer.identity?.isOperator;
+  if (posix) needFeature(core, "posix", "POSIX sessions");
   const resumeToken = core.options.runtime.random.bytes(limits.guidBytes);
   const login = peer.login?.(resumeToken) ?? "";
   const result = await replacing(core, {
@@ -47,7 +49,7 @@ export async function openSession(
       : {}),
     ...(peer.singleCalls && core.has("unarySessions") ? { singleCalls: true } : {}),
     ...(request.oneAddress && core.has("oneAddressSessions") ? { oneAddress: true } : {}),
-    ...(request.posix ? { posix: true } : {}),
+    ...(posix ? { posix: true } : {}),
     ...(request.sessionId ? { sessionId: position(request.sessionId, "session id") } : {}),
     ...(login !== "" && core.has("sessionLogins") ? { login } : {}),
     resumeToken,

@@ -2,11 +2,13 @@
 import { type Audit, type AuditEntry, noteBelow, type Trail } from "../../runtime/audit.js";
 import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
+import { octalMode } from "../../modes/mode-text.js";
+import { labelsIn } from "./posix-change.js";
 import { useOf } from "./rights.js";
 import type { Target } from "./target.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 
-type Client = Pick<AuditEntry, "protocol" | "user" | "userName" | "uid" | "address">;
+type Client = Pick<AuditEntry, "protocol" | "user" | "userName" | "uid" | "asOperator" | "address">;
 
 const REJECTIONS = new Set([ErrorCode.ACCESS_DENIED, ErrorCode.PERMISSION_DENIED]);
 
@@ -29,7 +31,8 @@ export function auditCall(audit: Audit, client: Client, ended: Ended): void {
   if (result === "failed") return;
   if (response.fetched?.files?.length) return auditFetched(audit, client, ended);
   const { share, path = "", handle } = target;
-  const action = actionOf(request, response) ?? (result === "refused" ? target.kind : null);
+  const isNoted = result === "refused" || (client.asOperator && request.list && !request.list.streams);
+  const action = actionOf(request, response) ?? (isNoted ? target.kind : null);
   if (action === null) return;
   if ((request.write || request.zero || request.allocate) && result === "ok" && handle !== undefined) {
     if (written.has(handle)) return;
@@ -44,6 +47,7 @@ export function auditCall(audit: Audit, client: Client, ended: Ended): void {
     share,
     ...file,
     to,
+    ...(client.asOperator && { details: labelsSetBy(request) }),
     result,
     error: response.error?.message ?? undefined,
   };
@@ -51,6 +55,17 @@ export function auditCall(audit: Audit, client: Client, ended: Ended): void {
   if (request.open?.deleteOnClose && result === "ok") audit.note({ ...entry, action: "delete" });
   if (trail.below.length > 0 && result !== "refused")
     noteBelow(audit, request.makeDirectory ? { ...entry, action: "write" } : entry, trail.below);
+}
+
+function labelsSetBy({ setAttributes, makeDirectory }: v1.IFileRequest): AuditEntry["details"] {
+  const posix = (setAttributes ?? makeDirectory)?.posix;
+  if (!posix) return undefined;
+  const { mode, uid, gid } = labelsIn(posix);
+  return {
+    ...(uid !== undefined && { uid: String(uid) }),
+    ...(gid !== undefined && { gid: String(gid) }),
+    ...(mode !== undefined && { mode: octalMode(mode) }),
+  };
 }
 
 function auditFetched(audit: Audit, client: Client, { target, request, response, trail }: Ended): void {

@@ -47,7 +47,8 @@ export function exportWarnings(
     });
     for (const network of share.networks ?? [])
       if (singleHostDoubt(network) !== "") doubts.push(`${network} in networks ${singleHostDoubt(network)}`);
-    if (exports.length > 0 && nfs === undefined) doubts.push("it has NFS exports, and nfs.listen is not set");
+    if (exports.length > 0 && nfs === undefined)
+      doubts.push("it has NFS exports, and nfs.listen is not set (holdfast up sets it with --nfs)");
     return doubts.map((doubt) => `share ${share.name}: ${doubt}`);
   });
 }

@@ -94,12 +94,19 @@ function isInForce(replica: Pick<Replica, "state">, wanted: v1.IShareRecord): bo
 /** Who may do what with the shares of a configuration; undefined: everybody may do everything. */
 export function rightsOf(
   shares: readonly Pick<Share, "name" | "users" | "writers">[],
+  closed: readonly string[] = [],
 ): ((identity: Identity, share: string) => ShareRight) | undefined {
-  if (shares.every(({ users, writers }) => users === undefined && writers === undefined)) return undefined;
+  if (
+    closed.length === 0 &&
+    shares.every(({ users, writers }) => users === undefined && writers === undefined)
+  )
+    return undefined;
   const rules = new Map(
     shares.map(({ name, users, writers }) => [name, { users: listOf(users), writers: listOf(writers) }]),
   );
   return (identity, share) => {
+    if (closed.includes(share)) return "none";
+    if (identity.isOperator) return "write";
     const { users, writers } = rules.get(share) ?? {};
     if (users && !users.includes(identity)) return "none";
     return !writers || writers.includes(identity) ? "write" : "read";

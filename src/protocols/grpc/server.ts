@@ -6,7 +6,9 @@ import type {
   UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import type { Runtime } from "../../runtime/api.js";
-import { provenName } from "../../wire/caller.js";
+import { subjectOf } from "../../access/subject.js";
+import { operatorIdentity } from "../../auth/identity.js";
+import { AS_OPERATOR, provenName } from "../../wire/caller.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { toServiceError } from "../../wire/grpc-errors.js";
 import type { v1 } from "../../wire/index.js";
@@ -99,7 +101,7 @@ export function fileServiceHandlers(parts: FileServiceParts): {
 
   const handlers: UntypedServiceImplementation = {
     Session: (call: ServerDuplexStream<v1.FileRequest, v1.FileResponse>) =>
-      serveStream(parts.node, peerOf(call), call),
+      serveStream(parts.node, asAskedFor(peerOf(call), call), call),
     OpenSession: (call: ServerUnaryCall<v1.OpenSessionRequest, v1.ISessionInfo>, callback: Callback) =>
       respond(call, callback, {}, "OpenSession", () => unary.openSession(peerOf(call), call.request)),
     ResumeSession: (call: ServerUnaryCall<v1.ResumeSessionRequest, v1.ISessionInfo>, callback: Callback) => {
@@ -119,6 +121,16 @@ export function fileServiceHandlers(parts: FileServiceParts): {
       (response) => response[reply],
     );
   return { handlers, close: () => unary.close() };
+}
+
+/** Only a stream can ask for an operator's rights: a unary call may have been passed on, with a member's certificate. */
+function asAskedFor(peer: PeerInfo, stream: { readonly metadata: Metadata }): PeerInfo {
+  if (stream.metadata.get(AS_OPERATOR).length === 0) return peer;
+  const checkIdentity = () => {
+    const refusal = subjectOf(stream).refusal("operator", "managing the files of all users");
+    if (refusal !== null) throw refusal;
+  };
+  return { ...peer, identity: operatorIdentity(peer.principal), checkIdentity };
 }
 
 type Callback = sendUnaryData<v1.ISessionInfo>;

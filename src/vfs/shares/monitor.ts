@@ -10,7 +10,7 @@ import type { ShareOwnership } from "./share-ownership.js";
 import { agreeOnFileIds, type FileIdRegister } from "./file-ids.js";
 import { type Mount, mayCache, mountAdvice, mountProblem } from "./mounts.js";
 import { renewNodeDirectory } from "./node-directory.js";
-import { type FilePermissions, openRootWarning } from "./open-root.js";
+import { checkRoot, type FilePermissions } from "./open-root.js";
 import { CoherenceProbe } from "./coherence-probe.js";
 import { tryStorage } from "./trial.js";
 import { OthersWatch } from "./watch-others.js";
@@ -244,7 +244,7 @@ export class ShareMonitor {
         await this.coherence.exchange(this.vfs, this.env.nodes(), this.incoherence() !== "");
         const kind = this.env.filePermissions;
         const root = kind && (await this.vfs.stat("", { bare: true }));
-        this.warning = kind && root ? openRootWarning(this.share, this.path, kind, root.mode) : null;
+        this.warning = kind && root ? await checkRoot(this.share, this.path, kind, root.mode) : null;
         if (this.updated !== this.place && (await this.env.updateTree?.(this.vfs, () => this.stopped)))
           this.updated = this.place;
       } else this.place = "";

@@ -1,4 +1,6 @@
 import { quoted } from "../../wire/shell.js";
+import { extendedAttributes } from "../extended-attributes.js";
+import { keepRootMode } from "../posix-labels.js";
 
 const OTHERS_ENTER = 0o011;
 
@@ -24,4 +26,19 @@ export function openRootWarning(
 ): string | null {
   if ((mode & OTHERS_ENTER) === 0) return null;
   return `share ${share} has ${kind}, but its directory has mode ${mode.toString(8)}: local users reach its files past them. Next: as the directory's owner, chmod 700 ${quoted(path)}`;
+}
+
+/** The same at a node. It first labels the root, so that the chmod which it advises takes nothing from clients. */
+export async function checkRoot(
+  share: string,
+  path: string,
+  kind: FilePermissions,
+  mode: number,
+): Promise<string | null> {
+  const warning = openRootWarning(share, path, kind, mode);
+  if (warning === null || kind !== "modes") return warning;
+  return keepRootMode(await extendedAttributes(), path, mode).then(
+    () => warning,
+    () => `${warning}, after holdfast files chmod ${mode.toString(8)} ${quoted(`${share}:/`)}`,
+  );
 }

@@ -1,0 +1,146 @@
+import type { CallOptions } from "../../client/call.js";
+import { listEntries } from "../../client/listing.js";
+import { parsePath } from "../../client/paths.js";
+import { engineOf, type Session } from "../../client/session.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import type { v1 } from "../../wire/index.js";
+
+/** A file of any type, as it was when it was found. */
+export interface Found {
+  readonly share: string;
+  readonly path: string;
+  readonly info: v1.IFileInfo;
+}
+
+/** An entry that a walk has left as it was. */
+export interface Skipped {
+  readonly file: string;
+  readonly why: string;
+}
+
+/** Each change waits for commits and fsyncs, which several can share. */
+const AT_ONCE = 16;
+
+export const nameOf = ({ share, path }: Omit<Found, "info">): string => `${share}:/${path}`;
+export const placeOf = ({ share, path }: Found): Omit<Found, "info"> => ({ share, path });
+
+/** To a node, an empty id would stand for any file. */
+export function idOf(file: Found): string {
+  if (file.info.fileId) return file.info.fileId;
+  throw new HoldfastError(ErrorCode.STALE_FILE_ID, `${nameOf(file)} was moved or removed meanwhile`);
+}
+
+export function placeIn({ share, path }: Found, name: string): Omit<Found, "info"> {
+  return { share, path: path === "" ? name : `${path}/${name}` };
+}
+
+export function labelsOf({ info: { posix } }: Found): { mode: number; uid: number; gid: number } {
+  return { mode: posix?.mode ?? 0, uid: posix?.uid ?? 0, gid: posix?.gid ?? 0 };
+}
+
+/** For `catch`: null in place of an error with one of these codes. */
+export function orNullFor(...codes: readonly ErrorCode[]): (error: unknown) => null {
+  return (error) => {
+    if (codes.includes(HoldfastError.from(error).code)) return null;
+    throw error;
+  };
+}
+
+/**
+ * The files of the shares, through an operator's session. That has root's rights, while users go on renaming what it walks. So a
+ * path alone is never trusted: each call names the id of the file or directory that was found before, and the node rejects it with
+ * STALE_FILE_ID if the path leads elsewhere by then (semantics.md P8). Like any POSIX session, it follows no symbolic link.
+ */
+export class OperatorTree {
+  private readonly options: CallOptions;
+
+  /** `deadlineMs` is for each call. Default: the session's. */
+  constructor(
+    readonly session: Session,
+    deadlineMs?: number,
+  ) {
+    this.options = deadlineMs === undefined ? {} : { deadlineMs };
+  }
+
+  /** A call that may be repeated as it is. */
+  ask(body: v1.IFileRequest): Promise<v1.IFileResponse> {
+    return engineOf(this.session).call({ body, mutating: false, options: this.options });
+  }
+
+  /** A call that takes effect once, also through a failover. */
+  change(body: v1.IFileRequest): Promise<v1.IFileResponse> {
+    return engineOf(this.session).call({ body, mutating: true, options: this.options });
+  }
+
+  /** Takes `share:/path`. */
+  async find(file: string): Promise<Found> {
+    const place = parsePath(file);
+    const info = (await this.ask({ stat: place })).stat?.info;
+    if (info?.posix) return { ...place, info };
+    // It has opened an ordinary session, which follows links and ignores the ids.
+    throw new HoldfastError(ErrorCode.NOT_SUPPORTED, `${this.session.owner} is too old for this`, {
+      next: "upgrade all nodes",
+    });
+  }
+
+  async findIn(directory: Found, name: string): Promise<Found | null> {
+    const place = placeIn(directory, name);
+    const response = await this.ask({ stat: place, expected: { directoryId: idOf(directory) } }).catch(
+      orNullFor(ErrorCode.OBJECT_NAME_NOT_FOUND),
+    );
+    return response && { ...place, info: response.stat?.info ?? {} };
+  }
+
+  async *list(directory: Found): AsyncGenerator<Found> {
+    const expected = { fileId: idOf(directory) };
+    const pages = listEntries((page) => this.ask({ list: { ...placeOf(directory), ...page }, expected }));
+    for await (const info of pages) yield { ...placeIn(directory, info.name ?? ""), info };
+  }
+
+  /** Visits files side by side, and directories one at a time. An error is thrown once no visit runs any more. */
+  async eachIn(directory: Found, visit: (entry: Found) => Promise<void>): Promise<void> {
+    const files: Found[] = [];
+    const directories: Found[] = [];
+    const visitFiles = async () => {
+      for (const result of await Promise.allSettled(files.splice(0).map(visit)))
+        if (result.status === "rejected") throw result.reason;
+    };
+    for await (const entry of this.list(directory)) {
+      (entry.info.directory ? directories : files).push(entry);
+      if (files.length === AT_ONCE) await visitFiles();
+    }
+    await visitFiles();
+    for (const entry of directories) await visit(entry);
+  }
+
+  async setAttributes(file: Found, attributes: v1.ISetAttributesRequest): Promise<void> {
+    await this.change({
+      setAttributes: { ...placeOf(file), ...attributes },
+      expected: { fileId: idOf(file) },
+    });
+  }
+
+  /** What decides about single files in a share. */
+  async protectionOf(share: string): Promise<"modes" | "acls" | null> {
+    const response = await this.ask({ stat: { share, path: "", descriptor: true } }).catch(
+      orNullFor(ErrorCode.NOT_SUPPORTED),
+    );
+    return response && (response.stat?.posix ? "modes" : "acls");
+  }
+}
+
+const WHY_SKIPPED: ReadonlyMap<ErrorCode, string> = new Map([
+  [ErrorCode.STALE_FILE_ID, "it or its directory was moved or removed meanwhile"],
+  [ErrorCode.OBJECT_NAME_COLLISION, "a client has taken its name meanwhile"],
+  [ErrorCode.SHARING_VIOLATION, "it is in use"],
+  [ErrorCode.DELETE_PENDING, "it is being deleted"],
+  [ErrorCode.ACCESS_DENIED, "the nodes may not use it"],
+  [ErrorCode.OBJECT_NAME_INVALID, "its path is too long"],
+]);
+
+/** Rethrows an error that concerns more than this entry. What a user does to one file must not end a walk. */
+export function skippedFor(file: string, error: unknown): Skipped {
+  const why = WHY_SKIPPED.get(HoldfastError.from(error).code);
+  if (why === undefined) throw error;
+  return { file, why };
+}

@@ -1,0 +1,98 @@
+/** The forms that use an operator's rights to all files. */
+import type { PermissionsView, TreeChanged } from "../picture.js";
+import { el, labelled, textInput } from "./dom.js";
+import { ask, askForm } from "./question.js";
+import { visible } from "./words.js";
+
+type Refresh = () => Promise<void>;
+
+const SKIPPED_SHOWN = 20;
+const at = (path: string) => `path=${encodeURIComponent(path)}`;
+const note = (text: string) => el("p", { class: "faint" }, text);
+
+/** Inputs for owner, group and mode. `unlessTyped` is what an empty one stands for. */
+export function permissionInputs(unlessTyped: PermissionsView): { root: Element; value(): PermissionsView } {
+  const owner = textInput({ placeholder: unlessTyped.owner });
+  const group = textInput({ placeholder: unlessTyped.group });
+  const mode = textInput({ placeholder: unlessTyped.mode });
+  return {
+    root: el(
+      "div",
+      { class: "permissions" },
+      labelled("Owner", owner),
+      labelled("Group", group),
+      labelled("Mode", mode),
+    ),
+    value: () => ({ owner: owner.value.trim(), group: group.value.trim(), mode: mode.value.trim() }),
+  };
+}
+
+export function askOwnedDirectory(pathOf: (name: string) => string, refresh: Refresh): void {
+  const name = textInput({ required: true });
+  const inputs = permissionInputs({ owner: "root", group: "the owner's", mode: "0700" });
+  const content = [
+    labelled("Name", name),
+    inputs.root,
+    note("An owner is a name such as anna or OFFICE\\anna, or a uid."),
+  ];
+  askForm("New directory", content, "Create", async () => {
+    await ask("POST", `/owned-directory?${at(pathOf(name.value))}`, inputs.value());
+    await refresh();
+    return undefined;
+  });
+}
+
+export function askPermissions(
+  path: string,
+  isDirectory: boolean,
+  present: PermissionsView,
+  refresh: Refresh,
+): void {
+  const inputs = permissionInputs(present);
+  const all = el("input", { type: "checkbox" });
+  const content = [
+    inputs.root,
+    note("What you leave empty stays. A mode is like 750 or u=rwX,go=."),
+    ...(isDirectory ? [el("label", { class: "check" }, all, "Also everything in it")] : []),
+  ];
+  askForm(`Permissions of ${path}`, content, "Save", async () => {
+    const body = { ...inputs.value(), recursive: all.checked ? "1" : "" };
+    const result = await ask<TreeChanged>("POST", `/permissions?${at(path)}`, body);
+    await refresh();
+    return all.checked ? outcome(result) : undefined;
+  });
+}
+
+/** `what` is a path in a snapshot, or gives the present path for a name that the form asks for. */
+export function askRestore(what: string | ((name: string) => string), refresh: Refresh): void {
+  const isChosen = typeof what === "string";
+  const name = textInput({ required: true, placeholder: "of a file or directory that was here" });
+  const as = textInput({ placeholder: "its own name" });
+  const replace = el("input", { type: "checkbox" });
+  const content = [
+    isChosen ? el("p", { class: "path" }, visible(what)) : labelled("Name", name),
+    labelled("Restore as", as),
+    note(
+      `It comes back ${isChosen ? "" : "from the newest snapshot that has it, "}with its owner and permissions.`,
+    ),
+    el("label", { class: "check" }, replace, "Replace files that exist"),
+  ];
+  askForm("Restore from a snapshot", content, "Restore", async () => {
+    const body = { as: as.value, replace: replace.checked ? "1" : "" };
+    const result = await ask<TreeChanged>("POST", `/restore?${at(isChosen ? what : what(name.value))}`, body);
+    await refresh();
+    return outcome(result);
+  });
+}
+
+function outcome({ summary, skipped }: TreeChanged): Element {
+  const lines = skipped
+    .slice(0, SKIPPED_SHOWN)
+    .map(({ file, why }) => el("li", {}, visible(`${file}: ${why}`)));
+  return el(
+    "div",
+    {},
+    el("p", {}, summary, skipped.length > 0 && ` ${skipped.length} skipped:`),
+    skipped.length > 0 && el("ul", { class: "effects" }, ...lines),
+  );
+}
