@@ -10,6 +10,7 @@ import { v1 } from "../wire/index.js";
 import { parseAddress } from "../wire/address.js";
 import type { NodeConfig } from "./config.js";
 import type { ProtocolParts } from "./protocol-listener.js";
+import { SessionFetcher } from "./virtual-ips/session-fetcher.js";
 
 /** The label by which nodes know where others serve WebDAV. */
 const LABEL = "webdav";
@@ -33,6 +34,7 @@ export function webdav(parts: ProtocolParts): readonly Protocol[] {
     guard: users.guard,
     domain: parts.domain,
     view: clusterView(config.name, replica, runtime.clock),
+    virtualIps: new SessionFetcher(config.name, replica, parts.transfers, runtime.log),
     forwarding: forwarding(replica),
     certificate:
       certificate && key ? new Certificate({ certificate, key, authority: config.tls?.ca }, runtime) : null,

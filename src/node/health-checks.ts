@@ -54,6 +54,7 @@ export function addHealthChecks(health: HealthChecks, view: NodeView): void {
   }));
   health.add("ready", "registered", () => {
     const ok = replica.state.node(view.config.name)?.status === v1.NodeStatus.NODE_UP;
+    if (ok && !view.hasStarted()) return { ok: false, text: "not listening for clients yet" };
     return { ok, text: ok ? "up" : "not registered as up" };
   });
   health.add("ready", "not-cordoned", () =>

@@ -31,6 +31,7 @@ export interface NodeView
     | "notes"
     | "shareStates"
     | "needsAddress"
+    | "hasStarted"
   > {
   readonly config: NodeConfig;
   readonly replica: Replica;

@@ -1,3 +1,4 @@
+import type { Transfers } from "../coordinator/transfers.js";
 import type { FileNode, NodeLease } from "../filenode/api.js";
 import type { Vfs } from "../vfs/api.js";
 import type { Listener } from "../protocols/api.js";
@@ -14,6 +15,7 @@ export interface ProtocolParts {
   readonly config: NodeConfig;
   readonly runtime: Runtime;
   readonly replica: Replica;
+  readonly transfers: Transfers;
   readonly fileNode: FileNode;
   readonly lease: NodeLease;
   /** The shares themselves, for what a protocol keeps beside the files of its clients. */

@@ -94,6 +94,8 @@ export interface Roles {
   shareSpace(): Promise<v1.IShareSpace[]>;
   /** The virtual IP has to stay for a moment, also at a node that stops or is drained: responses are still to go out. */
   needsAddress(): boolean;
+  /** False until every protocol listens. */
+  hasStarted(): boolean;
   /** Clients that were rejected a file since others have it. */
   rejectedOpens(): readonly RejectedOpen[];
   /** Finishes what runs and gives the sessions away. */
@@ -157,6 +159,7 @@ export async function startRoles(parts: RoleParts, grpc: GrpcServer): Promise<Ro
       shareStates: () => [],
       shareSpace: async () => [],
       needsAddress: () => false,
+      hasStarted: () => true,
       rejectedOpens: () => [],
       stop: async () => {
         transfers.stop();
@@ -283,6 +286,7 @@ async function startFileNode(parts: FileNodeParts, grpc: GrpcServer, role: Coord
     },
   });
   const revocation = new Revocation({ runtime, replica, core: fileNode.core, users, rights });
+  let hasStarted = false;
   const listeners: ClientListener[] = [];
   const protocols = protocolsOf({
     listenerAt(address, protocol) {
@@ -293,6 +297,7 @@ async function startFileNode(parts: FileNodeParts, grpc: GrpcServer, role: Coord
     config,
     runtime,
     replica,
+    transfers,
     fileNode,
     lease,
     shares,
@@ -324,6 +329,7 @@ async function startFileNode(parts: FileNodeParts, grpc: GrpcServer, role: Coord
         log.info({ incarnation: lease.incarnation }, "registered");
         for (const warning of rights.warnings) log.warn({}, warning);
         for (const protocol of protocols) await protocol.start();
+        hasStarted = true;
       })().catch((error: unknown) => {
         // A protocol whose port is taken, for example: as for the node's own ports.
         if (error instanceof NodeExitError) return parts.fatal(error);
@@ -354,6 +360,7 @@ async function startFileNode(parts: FileNodeParts, grpc: GrpcServer, role: Coord
     ],
     shareStates: () => shareStates(served.all, lease.doubts),
     shareSpace: spaceReader(shares, runtime.scheduler),
+    hasStarted: () => hasStarted,
     needsAddress: () => protocols.some((protocol) => protocol.needsAddress?.()),
     rejectedOpens: () => fileNode.core.rejectedOpens.list(),
     async stop() {

@@ -25,3 +25,11 @@ export interface ClusterView {
   /** Tells of each session that has come here from another node. */
   onArrival(listener: (session: number) => void): () => void;
 }
+
+/** With several virtual IPs, a session belongs to the one at which it was opened, and follows it. */
+export interface VirtualIpSessions {
+  /** Whether it is one of several virtual IPs. */
+  isPlanned(address: string): boolean;
+  /** Has a session of that address brought here from another node. True while a request should wait for that, and ask again. */
+  fetch(session: v1.ISessionRecord, address: string): boolean;
+}

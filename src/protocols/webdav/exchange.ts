@@ -5,7 +5,7 @@ import type { Runtime } from "../../runtime/api.js";
 import type { AuditEntry } from "../../runtime/audit.js";
 import { limits } from "../../wire/limits.js";
 import type { Login } from "../../auth/mechanism.js";
-import type { ClusterView } from "./cluster-view.js";
+import type { ClusterView, VirtualIpSessions } from "./cluster-view.js";
 import { checkConditions, currentOf, etagOf } from "./conditions.js";
 import { DavError } from "./errors.js";
 import type { Files, Found, Info } from "./files.js";
@@ -25,6 +25,7 @@ export interface Server {
   readonly runtime: Runtime;
   readonly node: Pick<FileNode, "aclMode" | "featuresOf" | "identityOf">;
   readonly view: ClusterView;
+  readonly virtualIps?: VirtualIpSessions | undefined;
   readonly sessions: Sessions;
   readonly locks: LockKeeper;
   readonly properties: PropertyStore;

@@ -4,6 +4,7 @@ import type { Exchange } from "./exchange.js";
 import { lockTokenOf } from "./lock-requests.js";
 import { type Lock, locksBelow, locksCovering } from "./locks.js";
 import { isAscii, parentOf, type Place } from "./places.js";
+import { isAtAddressOf } from "./sessions.js";
 
 /** Clients write it to hand in a token without making it a condition: no lock ever has it. */
 const NO_LOCK = "DAV:no-lock";
@@ -22,7 +23,7 @@ export async function ownerElsewhere(exchange: Exchange): Promise<string | null>
       const owner = lock && view.session(lock.handle.sessionId ?? 0)?.owner;
       if (owner === view.node) return null;
       const address = owner && view.addressOf(owner);
-      if (address) return address;
+      if (lock && address && !comesHere(exchange, lock)) return address;
       if (lock !== undefined)
         await files.pause(new NoResponse(`the lock is being transferred from ${owner}`));
       else if (!known) await view.upToDate();
@@ -34,8 +35,15 @@ export async function ownerElsewhere(exchange: Exchange): Promise<string | null>
       }
     }
   }
-  if (view.takesSessions() || server.sessions.has(exchange.user)) return null;
+  if (view.takesSessions() || server.sessions.has(files.client)) return null;
   return view.addressOf() ?? null;
+}
+
+/** A lock follows the virtual IP at which it was taken, with the next request of its user there. */
+function comesHere({ server, files: { client } }: Exchange, lock: Lock): boolean {
+  const session = server.view.session(lock.handle.sessionId ?? 0) ?? {};
+  if (lock.principal !== client.principal || !isAtAddressOf(client, session)) return false;
+  return server.virtualIps?.fetch(session, client.virtualIp ?? "") === true;
 }
 
 /** True when the request hands in the token of a lock whose session is served here. */

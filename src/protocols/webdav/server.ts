@@ -23,7 +23,7 @@ import type { Users } from "../../auth/users/users.js";
 import { authorize, checkIngress, needsNoLogin } from "./access.js";
 import { auditRequest } from "./audit.js";
 import type { Certificate } from "./certificate.js";
-import type { ClusterView } from "./cluster-view.js";
+import type { ClusterView, VirtualIpSessions } from "./cluster-view.js";
 import { allowOrigins } from "./cors.js";
 import { DavError, givenUp, NoResponse, TRANSIENT, statusOf, Unavailable } from "./errors.js";
 import { errorXml, Exchange, type Server, XML_HEAD, XML_TYPE } from "./exchange.js";
@@ -95,6 +95,7 @@ export interface DavParts extends ProxySettings {
   readonly guard: GuessGuard;
   readonly domain?: DomainMechanisms | undefined;
   readonly view: ClusterView;
+  readonly virtualIps?: VirtualIpSessions;
   /** Null: without TLS. */
   readonly certificate: Certificate | null;
   readonly corsOrigins?: readonly string[] | undefined;
@@ -150,7 +151,17 @@ class WebDav {
         (share) =>
           node.rightOf(node.identityOf(user), share) !== "none" && node.exposureOf(share).isListed(ingress),
       );
-    this.server = { runtime, node, view, sessions, locks, properties, mayWrite, sharesOf };
+    this.server = {
+      runtime,
+      node,
+      view,
+      sessions,
+      locks,
+      properties,
+      mayWrite,
+      sharesOf,
+      virtualIps: parts.virtualIps,
+    };
     const { users, guard, domain } = parts;
     this.authenticator = new HttpAuthenticator({
       users,
@@ -266,7 +277,13 @@ class WebDav {
         origin,
         (name) => shareNamed(this.parts.node.shareNames, name) ?? name,
       );
-      const client = { principal: user.principal, address: origin.address, user };
+      const reached = localAddressOf(socket);
+      const client = {
+        principal: user.principal,
+        address: origin.address,
+        user,
+        ...(this.parts.virtualIps?.isPlanned(reached) && { virtualIp: reached }),
+      };
       const { sessions, runtime, view } = this.server;
       const files = new Files(
         sessions,

@@ -26,6 +26,8 @@ export interface DavSession {
 export interface Client {
   readonly principal: string;
   readonly address: string;
+  /** Where the client has connected, if that is one of several virtual IPs. */
+  readonly virtualIp?: string;
   /** Absent: the node itself acts for the user. */
   readonly user?: Login;
   /** Without `user`: the principal is a local user's, even if it has the form of a domain user's. */
@@ -33,19 +35,26 @@ export interface Client {
 }
 
 /** Each password and token has its own session, so that its locks end with it and no others. */
-function keyOf({ principal, user }: Omit<Client, "address">): string {
-  return `${user?.name ?? ""}:${user?.credential ?? ""}:${principal}`;
+function keyOf({ principal, user, virtualIp = "" }: Client): string {
+  return `${virtualIp}:${user?.name ?? ""}:${user?.credential ?? ""}:${principal}`;
 }
 
 /** How the client name of each session of this adapter begins. Locks on record are recognised by it. */
 export const CLIENT_NAME = "webdav ";
+
+const nameEnding = ({ virtualIp }: Client): string => (virtualIp === undefined ? "" : ` at ${virtualIp}`);
+
+/** Whether a session was opened at the virtual IP that this client uses. */
+export function isAtAddressOf(client: Client, { clientName }: v1.ISessionRecord): boolean {
+  return client.virtualIp !== undefined && clientName?.endsWith(nameEnding(client)) === true;
+}
 
 /** Of one slot under one connection. Its next owner begins above all that were. */
 const CALLS_MAX = 2 ** 32;
 /** Handles that come with their session; more are taken up one by one. */
 const HANDLES_AT_ONCE = 64;
 
-/** One session for each login with work here, and those that hold locks and were inherited from other nodes. */
+/** One session for each login and virtual IP with work here, and those that hold locks and were inherited from other nodes. */
 export class Sessions {
   private readonly working = new Map<string, DavSession>();
   private readonly opening = new Map<string, Promise<DavSession>>();
@@ -79,8 +88,8 @@ export class Sessions {
     if (before?.sids.join() !== peer.identity?.sids.join()) this.node.identityChanged(id);
   }
 
-  has(user: Login): boolean {
-    return this.working.has(keyOf({ principal: user.principal, user }));
+  has(client: Client): boolean {
+    return this.working.has(keyOf(client));
   }
 
   all(): Iterable<DavSession> {
@@ -132,7 +141,7 @@ export class Sessions {
     const session = await this.attach(client, {
       open: {
         clientGuid: this.runtime.random.bytes(limits.guidBytes),
-        clientName: CLIENT_NAME + client.address,
+        clientName: CLIENT_NAME + client.address + nameEnding(client),
         // Its locks shall outlast whatever keeps nodes from taking them up.
         timeoutMs: limits.sessionTimeoutMsMax,
         protocolVersion: FILE_PROTOCOL_VERSION,

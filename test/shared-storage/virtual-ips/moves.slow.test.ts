@@ -51,15 +51,15 @@ describe("six virtual IPs, with clients that write under locks", function () {
     await scene.untilSpread({ n1: 3, n2: 0, n3: 3 });
   });
 
-  it("are balanced", async () => {
+  it("are balanced, and WebDAV locks follow them", async () => {
     const table = await scene.through(() => scene.holdfast("addresses balance"));
     assert.equal(table.match(/ n[13] +n2 /g)?.length, 2);
-    await scene.untilSpread(EVEN);
+    await scene.untilLocksFollow(await scene.untilSpread(EVEN));
   });
 
   it("those of a drained node go to the others", async () => {
     await scene.through(() => scene.holdfast("drain n1"));
-    await scene.untilSpread({ n1: 0, n2: 3, n3: 3 });
+    await scene.untilLocksFollow(await scene.untilSpread({ n1: 0, n2: 3, n3: 3 }));
   });
 
   it("no handle, lock or byte is lost", () => scene.assertNothingLost());

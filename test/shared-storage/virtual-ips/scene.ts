@@ -85,6 +85,25 @@ export class Scene {
     });
   }
 
+  /** Waits until no WebDAV client depends on another host than that of its address. */
+  async untilLocksFollow(holders: ReadonlyMap<string, string>): Promise<void> {
+    await until("the WebDAV locks are at their addresses", WITHIN_MS, async () => {
+      const { items } = JSON.parse(await this.holdfast("sessions -o json")) as {
+        items: { client: string; owner: string; handles: number }[];
+      };
+      for (const { address } of this.clients) {
+        const locking = items.filter(
+          ({ client, handles }) => client.endsWith(` at ${address}`) && handles > 0,
+        );
+        assert.deepEqual(
+          locking.map(({ owner }) => owner),
+          [holders.get(address)],
+        );
+      }
+      return true;
+    });
+  }
+
   /** Runs `change`, and waits until all clients write again. `pausesAt` then tells what it has cost them. */
   async through<T>(change: () => Promise<T>): Promise<T> {
     await allWrite(this.writers);
