@@ -17,7 +17,7 @@ import { findContextFile } from "../../src/cli/context-file.js";
 import { makeContext } from "../../src/cli/context.js";
 import { ClusterDirectory } from "../../src/cli/deploy/cluster-directory.js";
 import { init, type InitOptions } from "../../src/cli/deploy/init.js";
-import { completeKeepalived } from "../../src/cli/deploy/keepalived.js";
+import { completeKeepalived, vrrpWarnings } from "../../src/cli/deploy/keepalived.js";
 import { ownShares } from "../../src/cli/deploy/own-shares.js";
 import { loadConfig } from "../../src/node/config.js";
 
@@ -218,6 +218,26 @@ describe("holdfast init", () => {
     assert.doesNotMatch(read("six", "n1", "keepalived.conf"), /unicast_/);
   });
 
+  it("sends VRRP through the clients' network if the hosts have addresses there, and warns otherwise", async () => {
+    const completed = () =>
+      completeKeepalived(read("n2", "keepalived.conf"), (address) => ({
+        name: address.startsWith("192.") ? "back" : "front",
+        prefix: 24,
+      }));
+    await run({ vip: ["198.51.100.10"], clientAddress: [1, 2, 3].map((i) => `n${i}=198.51.100.${i}`) });
+    assert.match(completed(), /src_ip 198.51.100.2\n\tunicast_peer {\s+198.51.100.1\s+198.51.100.3\s+}/);
+    assert.deepEqual(vrrpWarnings(completed()), []);
+    const { clientAddress, balanceVirtualIps } = configOf("n2");
+    assert.deepEqual([clientAddress, balanceVirtualIps], ["198.51.100.2", true]);
+    writeFileSync(
+      at("cluster", "cluster.yaml"),
+      read("cluster.yaml").replaceAll(/^ +clientAddress: .*\n/gm, ""),
+    );
+    await refresh();
+    assert.match(said, /systemctl stop keepalived/);
+    assert.match(vrrpWarnings(completed()).join(), /VRRP does not run in the network of 198.51.100.10/);
+  });
+
   it("gives each of several virtual IPs an instance, and a place in the certificates", async () => {
     await run({ host: ["n1=192.0.2.5", "n2=192.0.2.6"], vrrpId: 77, vip: ["198.51.100.10/26", "twice"] });
     assert.deepEqual(configOf("n2").virtualIp, ["198.51.100.10", "192.0.2.1", "192.0.2.2"]);
@@ -316,6 +336,9 @@ describe("holdfast init", () => {
       [{ host: ["own"] }, /127.0.1.1 here, which other hosts cannot reach/],
       [{ host: ["n1=twice"] }, /several addresses/],
       [{ host: Array.from({ length: 10 }, (_, i) => `n${i}=192.0.2.2${i}`) }, /--host is given more than 9/],
+      [{ clientAddress: ["n9=198.51.100.1"] }, /is not NAME=ADDRESS with the name of a --host/],
+      [{ clientAddress: ["n1=front"] }, /the address in --client-address is .*an IPv4 address/],
+      [{ clientAddress: ["n1=198.51.100.1"] }, /n1 has a client address, and n2 has none/],
       [{ vrrpId: 256 }, /--vrrp-id is 256: a number from 1 to 255/],
       [{ dnsName: ["https://files"] }, /--dns-name is "https/],
       [{ fenceCommand: "off 'n1" }, /--fence-command: the ' at character 5 has no end/],

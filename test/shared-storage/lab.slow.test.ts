@@ -4,11 +4,13 @@ import type { VirtualIp } from "../../src/admin/virtual-ip.js";
 import { connect } from "../../src/client/index.js";
 import { VIRTUAL_IP } from "../lab/addresses.js";
 import { PASSWORD } from "../lab/lab.js";
+import { heal, partition } from "../lab/links.js";
 import { useLab } from "../lab/mocha.js";
 import type { LabNode } from "../lab/node.js";
 import { WITHIN_MS } from "../lab/processes.js";
 import { TcpSmbClient } from "../lab/smb.js";
 import { SERVICE_ID, uidsOf } from "../service-user.js";
+import { itInSoak } from "../soak.js";
 import { until } from "../until.js";
 
 describe("the lab", function () {
@@ -70,6 +72,27 @@ describe("the lab", function () {
         (await client.must(["ip", "neighbor", "show", ...entry])).includes(owner.host.mac),
       );
     }
+  });
+
+  it("names a host's own address in its ARP requests, never the virtual IP", async () => {
+    const { storageHost } = lab();
+    const { host } = await until("an owner", WITHIN_MS, () => lab().virtualIpOwner());
+    for (const each of [host, storageHost]) await each.must(["ip", "neighbor", "flush", "dev", "eth0"]);
+    await host.run(["curl", "--max-time", "5", "--interface", VIRTUAL_IP, storageHost.address]);
+    assert.match(await storageHost.must(["ip", "neighbor", "show", host.address]), /lladdr/);
+  });
+
+  itInSoak("keeps one holder of the virtual IP behind a broken link", async () => {
+    const owner = await until("an owner", WITHIN_MS, () => lab().virtualIpOwner());
+    const other = lab().nodes.find((node) => node !== owner) as LabNode;
+    await Promise.all([partition(owner.host, other.host), partition(other.host, owner.host)]);
+    await until("status names the link", WITHIN_MS, async () => {
+      const { stdout, stderr } = await lab().cli("status");
+      return /the link from \w+ to \w+ is broken/.test(stdout + stderr);
+    });
+    await until("one host has it", WITHIN_MS, () => lab().virtualIpOwner());
+    await Promise.all([heal(owner.host, other.host), heal(other.host, owner.host)]);
+    await lab().untilReady();
   });
 
   it("keeps one holder of the virtual IP without multicast, and status warns when VRRP is blocked", async () => {
