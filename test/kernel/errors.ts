@@ -1,4 +1,3 @@
-import { OTHERS_RECONNECT_WITHIN_MS } from "../../src/protocols/smb/commands/create.js";
 import type { Round } from "./programs.js";
 import type { Call } from "./trace.js";
 
@@ -6,8 +5,6 @@ import type { Call } from "./trace.js";
 export interface Outage {
   readonly fromMs: number;
   readonly toMs: number;
-  /** A mount has sent its NEGOTIATE to a host that then gave up the virtual IP. */
-  readonly losesNegotiate?: boolean;
 }
 
 /** What programs are told without any fault, as they look for files and try features; null: in any call. */
@@ -29,10 +26,6 @@ const isUnlock = ({ name, line }: Call) => name === "flock" && line.includes("LO
 const isBrokenListing = ({ name, errno }: Call) => name === "getdents64" && errno === "ENOENT";
 const isInManual = (call: Call) =>
   LISTED.includes(call.errno ?? "") || (call.errno === "EINVAL" && isUnlock(call)) || isBrokenListing(call);
-
-/** STATUS_FILE_NOT_AVAILABLE: the server has waited in vain for another mount to reclaim its handle. */
-const isFileNotAvailable = ({ name, errno, fromMs, toMs }: Call) =>
-  name === "openat" && errno === "EIO" && toMs - fromMs >= OTHERS_RECONNECT_WITHIN_MS;
 
 /** A program that goes on after one of them finds names made or not, and SQLite writes to what it has opened read-only instead. */
 const CONSEQUENCES = ["ENOENT", "EEXIST", "ENOTEMPTY", "EBADF"];
@@ -60,9 +53,8 @@ export function unlistedErrors(round: Round, outages: readonly Outage[]): string
   if (errors.length === 0)
     return result.code === 0 ? [] : [`${name} has failed: ${result.stdout}${result.stderr}`];
   const isListed = (call: Call) =>
-    outages
-      .filter(({ fromMs, toMs }) => call.toMs + STRACE_LAG_MS >= fromMs && call.fromMs <= toMs)
-      .some(({ losesNegotiate }) => isInManual(call) || (losesNegotiate && isFileNotAvailable(call)));
+    isInManual(call) &&
+    outages.some(({ fromMs, toMs }) => call.toMs + STRACE_LAG_MS >= fromMs && call.fromMs <= toMs);
   const isConsequence = (call: Call, at: number) =>
     CONSEQUENCES.includes(call.errno ?? "") && errors.slice(0, at).some(isListed);
   return errors

@@ -19,8 +19,6 @@ import { Writer } from "./writer.js";
 const KILLS = repeats(1, 10);
 const KILL_STALL_MS = 5_000;
 const STALL_MS = 15_000;
-/** Linux gives up a NEGOTIATE after 21 s without a response, and reconnects. */
-const LOST_NEGOTIATE_STALL_MS = 21_000 + STALL_MS;
 
 describe("programs on Linux 6.1 mounts of the virtual IP keep their bytes and locks", function () {
   this.timeout(600_000);
@@ -52,11 +50,7 @@ describe("programs on Linux 6.1 mounts of the virtual IP keep their bytes and lo
   }
 
   /** The work has to go on before the repair. */
-  async function outage(
-    strike: () => Promise<unknown>,
-    repair: () => unknown,
-    { losesNegotiate = false } = {},
-  ): Promise<void> {
+  async function outage(strike: () => Promise<unknown>, repair: () => unknown): Promise<void> {
     await workload.progress();
     const fromMs = await guestMs();
     await strike();
@@ -65,7 +59,7 @@ describe("programs on Linux 6.1 mounts of the virtual IP keep their bytes and lo
     await repair();
     await lab().untilReady();
     await workload.reconnected();
-    outages.push({ fromMs, toMs: await guestMs(), losesNegotiate });
+    outages.push({ fromMs, toMs: await guestMs() });
   }
 
   async function workThrough(faults: () => Promise<unknown>, stallMs: number): Promise<Round[]> {
@@ -86,8 +80,7 @@ describe("programs on Linux 6.1 mounts of the virtual IP keep their bytes and lo
     // Linux's pause of 3 s and the wait for its forgotten handles leave little of a kill's bound, so one outage may miss it.
     const slow = calls.filter(({ fromMs, toMs }) => toMs - fromMs > stallMs);
     const missed = new Set(slow.map(({ toMs }) => outages.filter(({ fromMs }) => fromMs < toMs).length));
-    if (missed.size > 1 || longestMs > Math.max(stallMs, STALL_MS))
-      problems.push(...slow.map(({ line }) => `stall: ${line}`));
+    if (missed.size > 1 || longestMs > STALL_MS) problems.push(...slow.map(({ line }) => `stall: ${line}`));
     if (writersMs > stallMs) problems.push(`stall: a record took ${writersMs} ms`);
     assert.equal(problems.filter((problem) => problem !== "").join("\n"), "");
     assert.deepEqual(lostLocks, []);
@@ -152,21 +145,21 @@ describe("programs on Linux 6.1 mounts of the virtual IP keep their bytes and lo
       () =>
         outage(
           () => node.die(),
-          () => node.reboot(),
+          () => node.thaw(),
         ),
       STALL_MS,
     );
   });
 
-  /** The worst order: the kernel sends an ARP request from the virtual IP and accepts a client, and only then keepalived runs. */
+  /** The worst order: the kernel sends packets from the virtual IP, with their ARP requests, and only then keepalived runs. */
   async function wakeUp(node: LabNode): Promise<void> {
     const { host } = node;
     await host.cable("up");
-    await until("a mount connects to the host that wakes up", WITHIN_MS, async () => {
+    for (let request = 0; request < 5; request++) {
       await host.must(["ip", "neighbour", "flush", "dev", "eth0"]);
       await host.run(["curl", "--max-time", "1", "--interface", VIRTUAL_IP, guest.host.address]);
-      return /^LISTEN +[1-9]/.test(await host.must(["ss", "-Hltn", "sport = :445"]));
-    });
+      assert.match(await host.must(["ss", "-Hltn", "sport = :445"]), /^LISTEN +0/, "it has drawn a mount");
+    }
     await node.thaw();
   }
 
@@ -177,9 +170,8 @@ describe("programs on Linux 6.1 mounts of the virtual IP keep their bytes and lo
         outage(
           () => node.die(),
           () => wakeUp(node),
-          { losesNegotiate: true },
         ),
-      LOST_NEGOTIATE_STALL_MS,
+      STALL_MS,
     );
   });
 });
