@@ -27,7 +27,6 @@ export const OF_EACH_RELEASE: readonly Benchmark[] = [
 export const BENCHMARKS: readonly Benchmark[] = [
   ...OF_EACH_RELEASE,
   { sections: ["deployed"], command: "failover/deployed.js" },
-  part("files/main.js", "smb"),
   {
     sections: ["failover"],
     command: "failover/main.js",

@@ -102,18 +102,18 @@ function sharedOptionTable(entries) {
   );
 }
 
-/** Leaves out the examples, and what only repeats the command's name. */
+/** Leaves out the notes and examples of the help, and what only repeats the command's name. */
 function section(entry) {
   const all = runnable(entry);
   const usageOf = ({ usage }) => usage.replace(" [options]", "");
-  const item = (each) => `- \`${usageOf(each)}\`: ${text([`${each.does}.`, ...each.notes].join(" "))}`;
+  const item = (each) => `- \`${usageOf(each)}\`: ${text(each.does)}.`;
   const hasSubcommands = entry.below.length > 0;
   const blocks = [`## ${entry.name}`, `${text(entry.does)}.`];
   if (hasSubcommands) blocks.push(entry.below.map(item).join("\n"));
   else if (usageOf(entry) !== entry.name) blocks.push(`Usage: \`${usageOf(entry)}\``);
   if (all.some(({ options }) => options.length > 0))
     blocks.push(hasSubcommands ? sharedOptionTable(all) : optionTable(entry.options));
-  blocks.push(...entry.notes.map(text));
+  if (entry === WATCHDOG) blocks.push(...entry.notes.map(text));
   return blocks;
 }
 
@@ -121,7 +121,7 @@ function markdown() {
   const link = (entry) => `[${shortName(entry)}](#${pageName(entry)})`;
   const blocks = [
     "# Commands",
-    "`holdfast COMMAND --help` adds examples, and the global options that have an effect. This page is made from the program: `scripts/command-reference.mjs`.",
+    "`holdfast COMMAND --help` adds notes, examples, and the global options that have an effect. This page is made from the program: `scripts/command-reference.mjs`.",
     table(
       ["group", "commands"],
       [...groups, ["Other programs", [WATCHDOG]]].map(([group, all]) => [group, all.map(link).join(", ")]),
