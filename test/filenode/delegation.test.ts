@@ -328,7 +328,7 @@ describe("directory delegation", () => {
       w.delegations().map((each) => (each.id ?? 0) > id),
       [true],
     );
-  }).timeout(60_000);
+  });
 
   it("does not hide a rename from its replay", async () => {
     await w.alice.openFile("d/new", plain());

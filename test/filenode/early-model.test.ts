@@ -10,9 +10,7 @@ const SEEDS = seedsOr(1, RUNS);
 
 const delegating = (seed: number) => (seed % 5 > 0 ? { delegateAfter: 1 } : {});
 
-describe("a cluster beside one that awaits each command", function () {
-  this.timeout(600_000);
-
+describe("a cluster beside one that awaits each command", () => {
   it("deferred commands change no response", async () => {
     let [delegated, deferred, reclaimed] = [0, 0, 0];
     for (const seed of SEEDS) {

@@ -5,9 +5,7 @@ import type { Costs, Job, Shape } from "./lock-costs.js";
 
 const SHAPES: readonly Shape[] = ["on one handle", "on a handle each"];
 
-describe("a call on a file with 20,000 locks costs at most 1.5 times what it does with 200", function () {
-  this.timeout(120_000);
-
+describe("a call on a file with 20,000 locks costs at most 1.5 times what it does with 200", () => {
   for (const shape of SHAPES)
     it(shape, async () => {
       const workerData: Job = { shape, sizes: [200, 20_000] };

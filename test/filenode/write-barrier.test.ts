@@ -238,9 +238,7 @@ async function everyPair(cut: Cut, sameNode: boolean, Cluster = World): Promise<
   return runs;
 }
 
-describe("a plain write beside an append or a cut that is taken back", function () {
-  this.timeout(120_000);
-
+describe("a plain write beside an append or a cut that is taken back", () => {
   for (const cut of CUTS)
     for (const sameNode of [true, false]) {
       const where = sameNode ? "the same node" : "another node";

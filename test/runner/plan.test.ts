@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
-import { readdirSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { MODELS } from "./costly.js";
 import { root } from "./job.js";
 import { type Job, jobsOf, plan, problemsOf, select, soakingFiles, testFiles } from "./plan.js";
 
@@ -24,6 +25,12 @@ describe("the plan of the tests", () => {
     const tested = new Set(testFiles(root).map((file) => file.split("/")[0]));
     const untested = readdirSync(join(root, "src")).filter((name) => name !== "gen" && !tested.has(name));
     assert.deepEqual(untested, []);
+  });
+
+  it("has no model with a timeout, which could pass while other jobs have both cores", () => {
+    const hasTimeout = (file: string) =>
+      readFileSync(join(root, "test", `${file}.test.ts`), "utf8").includes(".timeout(");
+    assert.deepEqual(MODELS.filter(hasTimeout), []);
   });
 
   it("is refused if a file is in no job, in two, or in the wrong tier", () => {

@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { seedOr } from "../soak.js";
-import { COSTLY } from "./costly.js";
+import { COSTLY, MODELS } from "./costly.js";
 import { MUTANTS_IN_CI } from "./quick-mutants.js";
 
 /** CI runs the first two. */
@@ -11,7 +11,7 @@ export type Tier = "fast" | "slow" | "soak";
 export const TARGETS = { fast: "make test", slow: "make test-slow", soak: "make test-soak" } as const;
 
 /**
- * - `costly`: the files of costly.ts, two jobs at a time. They would starve a cluster beside them.
+ * - `costly`: the files of `COSTLY`, two jobs at a time. They would starve a cluster beside them.
  * - `parallel`: two at a time, which fills two cores.
  * - `serial`: chaos runs and labs, one at a time.
  * - `tolerant`: tests that tolerate load, two at a time. They come when the guests' kernels have been downloaded.
@@ -82,6 +82,7 @@ const VIRTUAL = [
 const PRODUCT_SIMULATION = "simulation/cluster";
 const NAMED = [
   ...COSTLY,
+  ...MODELS,
   ...REFERENCES,
   ...OWNERS,
   ...DISKS,
@@ -134,7 +135,11 @@ function filesWith(pattern: RegExp, root: string, files: readonly string[]): str
 
 const directoryOf = (file: string) => file.split("/")[0] ?? file;
 const tierOf = (file: string): Tier =>
-  file.endsWith(".soak") ? "soak" : SLOW.test(file) || COSTLY.includes(file) ? "slow" : "fast";
+  file.endsWith(".soak")
+    ? "soak"
+    : SLOW.test(file) || COSTLY.includes(file) || MODELS.includes(file)
+      ? "slow"
+      : "fast";
 
 /** The job that a file belongs to. Files with the same job name share a process. */
 function placeOf(file: string): Omit<Job, "files"> {
@@ -147,6 +152,8 @@ function placeOf(file: string): Omit<Job, "files"> {
   }
   if (COSTLY.includes(file))
     return { name: `${area}/costly`, area, tier: "slow", stage: "costly", asCaller: false };
+  if (MODELS.includes(file))
+    return { name: `${area}/models`, area, tier: "slow", stage: "virtual", asCaller: false };
   const slow = {
     name: file.replace(/(\.root)?\.(slow|soak)$/, ""),
     area: area === "protocols" ? directoryOf(file.slice("protocols/".length)) : area,

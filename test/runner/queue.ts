@@ -16,28 +16,13 @@ const STAGES: readonly Stage[] = ["costly", "parallel", "serial", "tolerant", "v
 /** These start together, so that the many processes of smbtorture run beside the node with the longest lease. */
 const PAIR = ["kernel/systemd", "protocols/smb/torture"];
 
-/** Orders the long jobs whose durations are not recorded. */
-const LONG = [
-  ...["filenode", "protocols", "lint", "state", "smoke", "cli", "node", "storage"],
-  ...["filenode", "protocols", "node", "storage", "upgrade", "state", "torture"].map(
-    (area) => `${area}/costly`,
-  ),
-  ...["filenode/crash", "integration/lifecycle", "integration/failover", "package"],
-  ...["integration/cli", "integration/disks", "simulation/cluster", "mutants/planted", "torture/torture"],
-  ...["shared-storage/deployment", "auth/domain"],
-];
-
 /** Jobs that may run together follow each other, the longest first, so that the lanes end together. A new job counts as long. */
 export function inOrder(jobs: readonly Job[], durations: Durations): Job[] {
-  const rank = (names: readonly string[], { name }: Job) =>
-    names.includes(name) ? names.indexOf(name) : names.length;
+  const rank = ({ name }: Job) => (PAIR.includes(name) ? PAIR.indexOf(name) : PAIR.length);
   const seconds = (job: Job) => durations[keyOf(job)] ?? Number.MAX_SAFE_INTEGER;
   return [...jobs].sort(
     (a, b) =>
-      STAGES.indexOf(a.stage) - STAGES.indexOf(b.stage) ||
-      rank(PAIR, a) - rank(PAIR, b) ||
-      seconds(b) - seconds(a) ||
-      rank(LONG, a) - rank(LONG, b),
+      STAGES.indexOf(a.stage) - STAGES.indexOf(b.stage) || rank(a) - rank(b) || seconds(b) - seconds(a),
   );
 }
 

@@ -26,9 +26,7 @@ interface Scene {
 }
 
 /** In virtual time, where a figure is the same on every machine. */
-describe(`flight recorder: its phases add up to what a client saw (SEED=${SEED})`, function () {
-  this.timeout(300_000);
-
+describe(`flight recorder: its phases add up to what a client saw (SEED=${SEED})`, () => {
   /** Does the harm while a client appends. What it waits for, and what is on record of it, are the same. */
   async function recorded(seed: number, harm: (scene: Scene) => Promise<unknown>): Promise<Recorded> {
     const world = new TransferWorld(seed);

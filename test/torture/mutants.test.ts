@@ -43,8 +43,7 @@ const PLANTED: readonly (readonly [BugName, string])[] = [
   ["ignoreOthersLocks", "lock-lease, 0: a lock survives, and holds for others meanwhile"],
 ];
 
-describe("the cases notice planted bugs", function () {
-  this.timeout(60_000);
+describe("the cases notice planted bugs", () => {
   const cases = Object.values(GROUPS).flat();
 
   for (const [bug, name] of PLANTED) {

@@ -22,5 +22,5 @@ describe("SMB: many clients", () => {
         : [`${request}: ${cost}, then ${many[request]}`],
     );
     assert.deepEqual(grown, []);
-  }).timeout(120_000);
+  });
 });

@@ -72,9 +72,7 @@ const ENDS: Record<string, (scene: Scene) => unknown> = {
   "the session": ({ world, client }) => world.ok({ closeSession: { fence: world.fence(client) } }),
 };
 
-describe("more handles than one entry closes", function () {
-  this.timeout(60_000);
-
+describe("more handles than one entry closes", () => {
   function mixed(version: number): Scene {
     const scene = new Scene(MAX + 1, version);
     for (const kind of [PLAIN, DURABLE, RESILIENT, PERSISTENT])
@@ -198,8 +196,7 @@ describe("more handles than one entry closes", function () {
   });
 });
 
-describe("more byte-range locks than one entry releases", function () {
-  this.timeout(60_000);
+describe("more byte-range locks than one entry releases", () => {
   const LOCKS_MAX = limits.lockReleasesPerEntryMax;
 
   /** A file for each number, with so many locks. */

@@ -86,9 +86,7 @@ async function restart({ folder, life }: Crash, prng: Prng): Promise<Model> {
   return found;
 }
 
-describe(`the journal on a disk that promises no more than POSIX (SEED=${SEED})`, function () {
-  this.timeout(300_000);
-
+describe(`the journal on a disk that promises no more than POSIX (SEED=${SEED})`, () => {
   it("opens after a kill or a power failure at every call, from its making on, and has all that it acknowledged", async () => {
     const prng = Prng.fromSeed(SEED);
     let start: Crash = { folder: new SimDirectory(), life: { history: [new Map()], durable: 0 } };
