@@ -89,7 +89,9 @@ describe("an operator's commands for files", function () {
   };
   const streamOf = async (file: string) => {
     const handle = await tree.session.open(`${file}/.holdfast-streams/tag`, { access: "read" });
-    return String(Buffer.from(await handle.read(0, 100).finally(() => handle.close())));
+    const content = await handle.read(0, 100);
+    await handle.close();
+    return String(Buffer.from(content));
   };
   /** All that a restore has to keep, but for content. */
   const inventory = async (entry: Found): Promise<object[]> => {
