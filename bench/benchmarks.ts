@@ -26,7 +26,6 @@ export const OF_EACH_RELEASE: readonly Benchmark[] = [
 
 export const BENCHMARKS: readonly Benchmark[] = [
   ...OF_EACH_RELEASE,
-  { sections: ["deployed"], command: "failover/deployed.js" },
   {
     sections: ["failover"],
     command: "failover/main.js",
