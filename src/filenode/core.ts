@@ -64,6 +64,8 @@ export interface FileNodeOptions {
   readonly aclMode?: (share: string) => AclMode;
   /** The setting of a share with modes. Read at each use. */
   readonly newFileMode?: (share: string) => number | undefined;
+  /** Sweeps wait for this, so that they do not wake all idle shares at once. */
+  readonly untilActive?: (share: string) => Promise<void>;
   /** Of the shares that have `sizeBytes`. */
   readonly reportedSizes?: Pick<ReadonlyMap<string, ReportedSize>, "get">;
   /** What the `Vfs` of a share was opened with. Default: nothing. */

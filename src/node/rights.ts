@@ -22,7 +22,7 @@ import { fieldsWith } from "./schema/share.js";
 import { copyDefinitions } from "./shares/definitions-copy.js";
 import { idleShareSettings, reloadedShares, unappliedShareSettings } from "./shares/unapplied.js";
 import { exportWarnings, principalOfAccount } from "./shares/nfs-exports.js";
-import { type Aliases, aliasesOf } from "./shares/overlap.js";
+import { type Aliases, aliasesOf, overlapOf } from "./shares/overlap.js";
 import {
   type Catalog,
   catalogOf,
@@ -173,8 +173,20 @@ export class Rights {
     const aliases = await aliasesOf([share]);
     const known = this.aliases.get(share.name) ?? [];
     this.aliases.set(share.name, aliases);
-    if (JSON.stringify([...aliases]) !== JSON.stringify([...known])) this.apply();
+    if (JSON.stringify([...aliases]) !== JSON.stringify([...known]) && this.mayChangeOverlaps(share)) this.apply();
     return this.inForce.withheld.find((each) => each.share.name === share.name)?.why ?? "";
+  }
+
+  /** A new catalog compares all pairs of shares, which is too much to do for each share of a mount. */
+  private mayChangeOverlaps({ name }: Share): boolean {
+    const { shares, withheld } = this.inForce;
+    const share = shares.find((each) => each.name === name);
+    if (share === undefined || withheld.length > 0) return true;
+    return overlapOf(share, shares.filter((each) => each !== share), this.allAliases()) !== null;
+  }
+
+  private allAliases(): Aliases {
+    return new Map([...this.aliases.values()].flatMap((each) => [...each]));
   }
 
   /** Closes a share to all clients for this reason. An empty one opens it again. */
@@ -341,8 +353,7 @@ export class Rights {
     for (const { name, definition } of this.records)
       if (definition === REMOVED)
         for (const known of [this.aliases, this.opened, this.doubted]) known.delete(name ?? "");
-    const aliases = new Map([...this.aliases.values()].flatMap((each) => [...each]));
-    const catalog = catalogOf(this.rules.shares, this.records, this.host, aliases, this.opened);
+    const catalog = catalogOf(this.rules.shares, this.records, this.host, this.allAliases(), this.opened);
     this.inForce = withoutDoubted(catalog, this.doubted);
     const { shares, closed } = this.inForce;
     this.judge = rightsOf(shares, closed);

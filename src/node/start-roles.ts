@@ -272,6 +272,7 @@ async function startFileNode(parts: FileNodeParts, grpc: GrpcServer, role: Coord
     lease,
     shares,
     fence: config.fence.copyOnTakeover ? "copy-on-takeover" : "none",
+    untilActive: (share) => served.untilActive(share),
     reportedSizes: reportedSizes(() => config.shares, runtime),
     accounts: rights.accounts,
     features: (share) => config.shares.find(({ name }) => name === share),

@@ -63,6 +63,8 @@ export class Canary {
     readonly share: string,
     private readonly vfs: Vfs,
     private readonly inUse: () => boolean = () => true,
+    /** The share has no calls, and the canary of another one tests its mount. */
+    private readonly isIdle: () => boolean = () => false,
   ) {
     this.wellMs = runtime.clock.monotonicMs();
   }
@@ -78,6 +80,7 @@ export class Canary {
 
   /** Earlier writes say nothing any more: a fence may have evicted the mount since. */
   retest(): void {
+    if (this.isIdle()) return;
     this.writes.awaited = this.count + 1;
     if (this.timer === null || this.stopped) return;
     this.timer.cancel();
@@ -125,9 +128,9 @@ export class Canary {
     try {
       if (
         this.isUntested ||
-        beganMs - this.respondedMs >= UNUSED_EVERY_MS ||
+        this.failure !== "" ||
         beganMs - asked.lastMs <= ASKED_MS ||
-        this.inUse()
+        (!this.isIdle() && (this.inUse() || beganMs - this.respondedMs >= UNUSED_EVERY_MS))
       ) {
         await testWrite(this.vfs, this.node, ++this.count);
         this.writes.succeeded = this.count;

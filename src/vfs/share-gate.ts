@@ -62,6 +62,8 @@ export interface GateNode {
   readonly lease: Pick<NodeLease, "leftMs" | "incarnation">;
   /** For fencing: calls that may still change a file, from before their wait for a thread until they have ended. */
   readonly changes?: { inFlight: number } | undefined;
+  /** Told of each call but a close. The call waits for the promise, if there is one, and fails with it. */
+  readonly admit?: () => Promise<void> | null;
 }
 
 /** Without `threads` the caller holds a thread already. Without `node` the calls are on the node's own files, and need no lease. */
@@ -106,7 +108,11 @@ class ShareGate {
         if (isShared) this.waitingStats.delete(path);
         return vfs.stat(path, options);
       }).then((found) => found && this.withAgreedId(found));
-      if (isShared && !hasBegun) this.waitingStats.set(path, stat);
+      if (isShared && !hasBegun) {
+        this.waitingStats.set(path, stat);
+        // One that is not admitted never begins.
+        stat.catch(() => hasBegun || this.waitingStats.delete(path));
+      }
       return stat;
     };
     view.statAll = (path, names, options) =>
@@ -127,6 +133,12 @@ class ShareGate {
 
   private async run<T>(call: VfsCall, start: Start | null, use: Use<T>): Promise<T> {
     const { threads, node } = this;
+    const admission = call.kind === "close" ? null : node?.admit?.();
+    if (admission) {
+      const incarnation = node?.lease.incarnation;
+      await admission;
+      if (call.kind === "change" || call.kind === "sync") this.checkLease(call.path, incarnation);
+    }
     // A close counts: it flushes what non-durable handles have written.
     const mayChange =
       call.kind === "change" || (call.isOpen && (call.kind === "sync" || call.kind === "close"));

@@ -17,7 +17,8 @@ export function sweep(core: NodeCore): void {
 
 // What cannot be swept now is swept after the next node failure or start.
 async function sweepOnce(core: NodeCore, share: string): Promise<void> {
-  const { coordinator, shares } = core.options;
+  const { coordinator, shares, untilActive } = core.options;
+  if (untilActive) await untilActive(share);
   const vfs = shares.get(share);
   if (vfs === undefined) return;
   const pending = async <T>(what: (effect: v1.IEffectRecord) => T): Promise<ReadonlySet<T>> => {

@@ -27,7 +27,7 @@ import { StagedFile } from "./staged-file.js";
 
 /** What staging needs of its file node. */
 interface Host {
-  readonly options: { readonly shares: ReadonlyMap<string, Vfs> };
+  readonly options: { readonly shares: ReadonlyMap<string, Vfs>; readonly untilActive?: (share: string) => Promise<void> };
   workspacesIn(share: string): KnownWorkspaces;
   writeGateOf(share: string): KernelGate;
   admit(session: OwnedSession): void;
@@ -63,7 +63,7 @@ export class Staging {
       // Tried again with the next piece.
       staged.catch(() => this.open.delete(key));
     }
-    session.staged = true;
+    (session.stagedIn ??= new Set()).add(piece.share);
     await (await staged).write(piece.offset, piece.data, () => this.core.admit(session));
   }
 
@@ -77,7 +77,7 @@ export class Staging {
   ): Promise<void> {
     const name = stagedName(session.id, staged);
     const made = birthplace(path, name);
-    session.staged = true;
+    (session.stagedIn ??= new Set()).add(share);
     await ensureEffectsDirectory(vfs);
     // Of an earlier try.
     await removeTemporary(vfs, made);
@@ -108,7 +108,7 @@ export class Staging {
       this.directories.set(key, directory);
       directory.made.catch(() => this.directories.delete(key));
     }
-    session.staged = true;
+    (session.stagedIn ??= new Set()).add(share);
     const there = await directory.made;
     const admit = () => this.core.admit(session);
     const few = new KernelGate(OPEN_AT_ONCE);
@@ -218,14 +218,15 @@ export class Staging {
   }
 
   /** Removes what a session has left. Only of one that came from another node is it unknown in which workspaces. */
-  async sessionEnded({ id, staged, record }: OwnedSession): Promise<void> {
+  async sessionEnded({ id, stagedIn, record }: OwnedSession): Promise<void> {
     const isOver = async (sessionId: number) => sessionId === id;
     const visited = [...(this.visited.get(id)?.values() ?? [])];
     this.visited.delete(id);
-    if (!staged && !record.previousOwner) return;
+    if (stagedIn === null && !record.previousOwner) return;
     // Side by side: a share that hangs or fails must not keep the others full.
     const sweeps = [...this.core.options.shares].map(async ([share, vfs]) => {
       if (record.previousOwner) return this.sweepInherited(share, id);
+      if (!stagedIn?.has(share)) return;
       await this.sweepIn({ share, vfs }, isOver);
       for (const place of visited) if (place.share === share) await this.sweepIn(place, isOver);
     });
@@ -236,7 +237,9 @@ export class Staging {
   private sweepInherited(share: string, sessionId: number): Promise<void> {
     const ended = (this.unswept.get(share) ?? new Set()).add(sessionId);
     this.unswept.set(share, ended);
-    return this.sweeps.run(share, () => {
+    return this.sweeps.run(share, async () => {
+      const { untilActive } = this.core.options;
+      if (untilActive) await untilActive(share);
       this.unswept.delete(share);
       return this.sweep(share, async (id) => ended.has(id));
     });

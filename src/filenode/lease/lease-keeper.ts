@@ -110,9 +110,9 @@ export class LeaseKeeper implements NodeLease {
   }
 
   /** From now on the lease also depends on this share's storage. */
-  addShare(share: string, vfs: Vfs): void {
+  addShare(share: string, vfs: Vfs, isIdle?: () => boolean): void {
     const { runtime, node, inUse } = this.env;
-    const canary = new Canary(runtime, node.name, share, vfs, inUse);
+    const canary = new Canary(runtime, node.name, share, vfs, inUse, isIdle);
     this.canaries.push(canary);
     if (this.beat !== null && !this.stopped) canary.start();
   }

@@ -139,8 +139,8 @@ export class OwnedSession {
   login = "";
   /** The client that attached last. Null: none has since the session came to this node. */
   peer: PeerInfo | null = null;
-  /** It has staged content at this node. */
-  staged = false;
+  /** The shares in which it has staged content at this node. */
+  stagedIn: Set<string> | null = null;
   /** Set when this node is not the owner any more. */
   gone = false;
   /**

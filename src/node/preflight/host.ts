@@ -12,7 +12,7 @@ import { CLOCK_HEADER } from "../http-server.js";
 import { domainSettings } from "../open-users.js";
 import { checkDomain } from "./domain.js";
 import { checkHostIds } from "./host-ids.js";
-import { checkShare, type Finding } from "./share.js";
+import { checkShares, type Finding } from "./share.js";
 
 const SYNCS = 50;
 const SYNC_BYTES = 4096;
@@ -45,7 +45,7 @@ export async function checkHost(config: NodeConfig): Promise<Finding[]> {
   }
   for (const member of config.cluster.members)
     if (member.name !== config.name) findings.push(await peer(member));
-  for (const share of config.shares) findings.push(...(await checkShare(config, share)));
+  findings.push(...(await checkShares(config)));
   return [
     ...findings,
     ...(await checkDomain(domainSettings(config))),

@@ -23,10 +23,23 @@ export interface Finding {
 /** Each host leaves a probe file with its node's name: a host that sees the others' files has the same share. */
 const PROBE_PREFIX = "checked-";
 
+/** By mount: what the watch of the other nodes has found. */
+type Watches = Map<string, Awaited<ReturnType<typeof watchOthers>>>;
+
+/** Running nodes probe the first share of each mount by name, so that one is checked first. The findings are in the file's order. */
+export async function checkShares(config: NodeConfig): Promise<Finding[]> {
+  const watches: Watches = new Map();
+  const findings = new Map<string, Finding[]>();
+  for (const share of config.shares.toSorted((a, b) => (a.name < b.name ? -1 : 1)))
+    findings.set(share.name, await checkShare(config, share, watches));
+  return config.shares.flatMap(({ name }) => findings.get(name) ?? []);
+}
+
 /** Checks that a share exists, supports the required operations, and is the same as on the other hosts. */
 export async function checkShare(
   config: NodeConfig,
   share: NodeConfig["shares"][number],
+  watches: Watches = new Map(),
 ): Promise<Finding[]> {
   const check = `share ${share.name}`;
   const found = (result: Finding["result"], text: string): Finding => ({ check, result, text });
@@ -42,7 +55,7 @@ export async function checkShare(
     if (!fitness.fit) return [found("fail", `${share.path}: ${fitness.why}`)];
     const { mountId } = await vfs.place();
     const mount = mountWith(await readFile("/proc/self/mountinfo", "utf8").catch(() => ""), mountId);
-    const findings = [found(...(await coherence(vfs, mount, config, share)))];
+    const findings = [found(...(await coherence(vfs, mount, config, share, watches)))];
     const others = await meet(vfs, config);
     const [owner] = (await readIdentities(vfs)).filter(
       ({ clusterName }) => clusterName !== config.cluster.id,
@@ -72,12 +85,15 @@ async function coherence(
   mount: Mount | null,
   { name, cluster }: NodeConfig,
   share: NodeConfig["shares"][number],
+  watches: Watches,
 ): Promise<[Finding["result"], string]> {
   const others = cluster.members.map((member) => member.name).filter((each) => each !== name);
   const bad = share.acceptIncoherent || others.length === 0 ? "warn" : "fail";
   const caches = mount === null ? "" : mountProblem(mount) || (await glusterCaches(mount));
   if (caches !== "") return [bad, caches];
-  const { timely, late } = await watchTwice(vfs, mount !== null && mayCache(mount) ? others : []);
+  const point = mount?.point ?? "";
+  const { timely, late } = watches.get(point) ?? (await watchTwice(vfs, mount !== null && mayCache(mount) ? others : []));
+  watches.set(point, { timely, late });
   if (late.length > 0)
     return [
       bad,

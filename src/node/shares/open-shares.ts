@@ -3,6 +3,7 @@ import { readFile, stat } from "node:fs/promises";
 import { ShareOwnership, type ShareRegister } from "../../vfs/shares/share-ownership.js";
 import type { FileIdRegister } from "../../vfs/shares/file-ids.js";
 import { ShareMonitor } from "../../vfs/shares/monitor.js";
+import { MountGroups } from "../../vfs/shares/mount-group.js";
 import { mountWith } from "../../vfs/shares/mounts.js";
 import { filePermissionsOf } from "../../vfs/shares/open-root.js";
 import { hasExactTimes } from "../../vfs/exact-times.js";
@@ -24,7 +25,7 @@ import type { Share } from "./share-catalog.js";
 import { defineShares, settingsOf } from "./share-settings.js";
 
 const RETRY_MS = 200;
-/** A node looks at its shares every three seconds, and serves until its lease has run out after that. */
+/** A node checks the shares in use every three seconds, and serves until its lease has run out after that. */
 const LET_GO_MS = 7_000;
 
 /** What the shares of a node stand on. */
@@ -33,12 +34,13 @@ interface ShareParts {
   readonly runtime: Runtime;
   readonly replica: Replica;
   readonly fence?: Pick<NodeFence, "syncFailed"> | null;
+  readonly rights: { readonly sharesInFile: readonly Share[] };
   fatal(error: NodeExitError): void;
   /** Awaited each time a share's path was opened, before anything is served from it: a fence has to know the mount. */
   opened?(share: string, path: string): Promise<void>;
   /** Asked when another directory is at a share's path: why that overlaps another share; empty if it does not. */
   located?(share: Share): Promise<string>;
-  /** Asked at each probe: why the share is withheld for the sake of its files' permissions; empty if it is not. */
+  /** Asked at each check: why the share is withheld for the sake of its files' permissions; empty if it is not. */
   protectionDoubt?(share: string): Promise<string>;
 }
 
@@ -48,6 +50,7 @@ export function monitorFactory(parts: ShareParts): (share: Share) => ShareMonito
   const waitForFormerNodes = () => sleep(runtime.scheduler, LET_GO_MS);
   const newId = () => Buffer.from(runtime.random.bytes(16)).toString("hex");
   const budget = new ThreadBudget(threadsForShares(process.env["UV_THREADPOOL_SIZE"]));
+  const groups = new MountGroups();
   const isPortable = () => supports(replica.state.cluster(), "portableTrees");
   return (share) => {
     const { name, path } = share;
@@ -59,6 +62,7 @@ export function monitorFactory(parts: ShareParts): (share: Share) => ShareMonito
       node: config.name,
       share: name,
       path,
+      isInFile: parts.rights.sharesInFile.some((each) => each.name === name),
       runtime,
       async open() {
         if (current().path === path) opened = current();
@@ -96,6 +100,7 @@ export function monitorFactory(parts: ShareParts): (share: Share) => ShareMonito
       }),
       fileIds: register,
       budget,
+      groups,
       get acceptIncoherent() {
         return current().acceptIncoherent ?? false;
       },

@@ -69,6 +69,10 @@ export class ServedShares {
     return [...ofNew, ...this.monitors("served").flatMap(({ doubts }) => doubts)];
   }
 
+  async untilActive(share: string): Promise<void> {
+    await this.entries.get(share)?.monitor.untilActive();
+  }
+
   /** Call it once the node has caught up with the cluster. Returns the monitors, which the caller starts. */
   begin(): ShareMonitor[] {
     this.follow();
@@ -128,7 +132,7 @@ export class ServedShares {
     const { monitor } = entry;
     entry.stage = "served";
     monitor.onRemount = () => lease.remounted();
-    lease.addShare(monitor.share, monitor.forProbes);
+    lease.addShare(monitor.share, monitor.forProbes, () => monitor.isIdle);
     forClients.set(monitor.share, this.parts.vfsOf(monitor));
   }
 

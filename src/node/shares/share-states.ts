@@ -3,11 +3,11 @@ import { isUnspecified, parseAddress } from "../../wire/address.js";
 import type { v1 } from "../../wire/index.js";
 import type { NodeConfig } from "../config.js";
 
-type Monitor = Pick<ShareMonitor, "share" | "path" | "checking" | "unserved" | "doubts">;
+type Monitor = Pick<ShareMonitor, "share" | "path" | "checking" | "unserved" | "doubts"> & Partial<Pick<ShareMonitor, "representative">>;
 
 /** The health of each share's storage on this host. `stalls` are the lease keeper's doubts, which begin with "share NAME: ". */
 export function shareStates(monitors: readonly Monitor[], stalls: readonly string[]): v1.IShareState[] {
-  return monitors.map(({ share, path, checking, unserved, doubts }) => {
+  return monitors.map(({ share, path, checking, unserved, doubts, representative = share }) => {
     const state = (health: string, problems: readonly string[]) => {
       const bare = problems.map((text) =>
         text.replace(`share ${share} (${path}): `, "").replace(`share ${share}: `, ""),
@@ -15,8 +15,10 @@ export function shareStates(monitors: readonly Monitor[], stalls: readonly strin
       return { name: share, path, health, problem: bare.join("; ") };
     };
     if (checking) return state("checking", []);
-    const failures =
-      unserved === "" ? stalls.filter((text) => text.startsWith(`share ${share}: `)) : [unserved];
+    const stallsOf = (name: string) =>
+      stalls.filter((text) => text.startsWith(`share ${name}: `)).map((text) => text.replace(`share ${name}: `, ""));
+    const own = unserved === "" ? stallsOf(share) : [unserved];
+    const failures = own.length > 0 ? own : stallsOf(representative);
     if (failures.length > 0) return state("failed", failures);
     return state(doubts.length > 0 ? "degraded" : "healthy", doubts);
   });

@@ -23,6 +23,8 @@ export interface Statement {
   readonly incoherent: boolean;
   /** It also counts by overwriting, as earlier releases do not. */
   readonly overwrites: boolean;
+  /** This node tests its mount in this share, and needs the others to respond here. Earlier releases do so in every share. */
+  readonly asks: boolean;
 }
 
 /** What this node knows of another one. */
@@ -49,7 +51,7 @@ const SILENT_MAX = 20;
 const LATE_MIN = 2;
 const IN_TIME_MIN = 60;
 /** Responses from one process of another node after which its mount and ours are known well enough. */
-const RESPONSES_WANTED = 40;
+const RESPONSES_WANTED = 10;
 const PEERS_MAX = 8;
 
 /**
@@ -92,12 +94,29 @@ export class CoherenceProbe {
     this.counts.close();
   }
 
+  /** Ends the exchanges for now. Who is present has to be found out again. */
+  pause(): void {
+    for (const peer of this.peers.values()) peer.moved = false;
+    this.begin();
+  }
+
+  /** Only reads what the others say, to learn whether one of them asks. */
+  async listen(vfs: Vfs, names: readonly string[]): Promise<void> {
+    for (const name of this.keepNeighbours(names)) {
+      const statement = await readStatement(vfs, name);
+      if (statement !== null) this.heard(name, statement);
+    }
+  }
+
+  /** Another node needs this one's responses in this share. */
+  get isAsked(): boolean {
+    return this.present().some((name) => this.peers.get(name)?.statement.asks);
+  }
+
   /** Reads what the others say, then says what was seen of them, and whether this node's mount is `incoherent`. */
-  async exchange(vfs: Vfs, names: readonly string[], incoherent = false): Promise<void> {
+  async exchange(vfs: Vfs, names: readonly string[], incoherent = false, asks = true): Promise<void> {
     const saw: Record<string, readonly [string, number]> = {};
-    const others = neighbours(names, this.node);
-    for (const name of this.peers.keys()) if (!others.includes(name)) this.peers.delete(name);
-    for (const name of others) {
+    for (const name of this.keepNeighbours(names)) {
       const count = await this.counts.read(vfs, name, this.peers.get(name)?.statement.overwrites ?? false);
       const statement = await readStatement(vfs, name);
       if (statement === null) continue;
@@ -127,6 +146,7 @@ export class CoherenceProbe {
       timely,
       incoherent,
       overwrites: true,
+      asks,
     };
     const text = Buffer.from(JSON.stringify(statement).padEnd(TEXT_BYTES));
     await this.counts.write(vfs, this.node, statement.look);
@@ -167,6 +187,12 @@ export class CoherenceProbe {
   /** True until enough is known of every node that is present. */
   get curious(): boolean {
     return this.present().some((name) => (this.peers.get(name)?.responses ?? 0) < RESPONSES_WANTED);
+  }
+
+  private keepNeighbours(names: readonly string[]): string[] {
+    const others = neighbours(names, this.node);
+    for (const name of this.peers.keys()) if (!others.includes(name)) this.peers.delete(name);
+    return others;
   }
 
   private judge(): void {
@@ -250,6 +276,7 @@ function statementOf(text: string): Statement | null {
       births: said.births === true,
       incoherent: said.incoherent === true,
       overwrites: said.overwrites === true,
+      asks: said.asks !== false,
     };
   } catch {
     return null;

@@ -1,4 +1,5 @@
 import type { Runtime, Timer } from "../../runtime/api.js";
+import { SharedRuns } from "../../runtime/shared-runs.js";
 import { within } from "../../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
@@ -12,7 +13,7 @@ import { type Mount, mayCache, mountAdvice, mountProblem } from "./mounts.js";
 import { renewNodeDirectory } from "./node-directory.js";
 import { checkRoot, type FilePermissions } from "./open-root.js";
 import { CoherenceProbe } from "./coherence-probe.js";
-import { tryStorage } from "./trial.js";
+import { type GroupMember, MountGroup, type MountGroups } from "./mount-group.js";
 import { OthersWatch } from "./watch-others.js";
 
 /** A directory that was opened. */
@@ -26,6 +27,8 @@ export interface ShareMonitorEnv {
   readonly node: string;
   readonly share: string;
   readonly path: string;
+  /** The share is in the configuration file. */
+  readonly isInFile?: boolean;
   readonly runtime: Runtime;
   /** Opens what is at the path now. */
   open(): Promise<OpenedShare>;
@@ -39,6 +42,7 @@ export interface ShareMonitorEnv {
   readonly fileIds: FileIdRegister;
   /** Of all shares of the node. */
   readonly budget: ThreadBudget;
+  readonly groups: MountGroups;
   /** The operator accepts that several nodes serve a mount that is not coherent. */
   readonly acceptIncoherent: boolean;
   readonly filePermissions?: FilePermissions | undefined;
@@ -47,7 +51,7 @@ export interface ShareMonitorEnv {
    * opened for use.
    */
   contentRejection?(): Promise<string>;
-  /** The same for what a restore into the directory can change. Asked at each probe. */
+  /** The same for what a restore into the directory can change. Asked at each check. */
   protectionDoubt?(): Promise<string>;
   /** Brings what the tree stores about itself up to date, once for each directory in use. False: ask again at the next probe. */
   updateTree?(vfs: Vfs, isStopped: () => boolean): Promise<boolean>;
@@ -70,8 +74,14 @@ const AGREE_ALONE_MS = 10_000;
 /**
  * Monitors one share of this node: that its storage is supported, and cache coherent between nodes. A late
  * mount or a remount is picked up automatically.
+ *
+ * A probe has two parts. The check opens the share's path, and decides whether that directory may be served. The upkeep writes the
+ * node's own files there, among them those of the coherence probe.
+ *
+ * A share is idle if it has had no call for `REST_MS`, and another one represents its mount (`MountGroup`). Then it is probed only
+ * at its turns. Its directory may be replaced or restored meanwhile, so the next call waits for a check.
  */
-export class ShareMonitor {
+export class ShareMonitor implements GroupMember {
   readonly share: string;
   /** Unbounded; clients' calls go through `forClients`. */
   readonly vfs: Vfs;
@@ -81,8 +91,20 @@ export class ShareMonitor {
   onRemount: () => void = () => {};
   /** For the operator, as of the last probe. It does not make the node degraded. */
   warning: string | null = null;
+  private isServed = false;
+  readonly coherence: CoherenceProbe;
   private readonly root: ShareRoot;
-  private readonly coherence: CoherenceProbe;
+  private group = new MountGroup();
+  private isExchanging = false;
+  private readonly checks = new SharedRuns();
+  private checkedMs = -Infinity;
+  private calledMs = -Infinity;
+  /** The check that calls wait for. If it rejects the share, it stays until another one passes. */
+  private admission: Promise<void> | null = null;
+  private readonly waitingForTurn: (() => void)[] = [];
+  /** No probe runs or is planned. */
+  private isResting = false;
+  private isReopening = false;
   /** Null where the mount cannot cache. */
   private others: OthersWatch | null = null;
   private standing = false;
@@ -122,13 +144,53 @@ export class ShareMonitor {
   stop(): void {
     this.stopped = true;
     this.timer?.cancel();
-    this.coherence.close();
+    this.endExchanges();
+    this.group.remove(this);
+    this.releaseWaiting();
+  }
+
+  /** Only a share that is served has a canary, and `check host` looks for the probes in the shares of the file. */
+  get rank(): number {
+    return !this.isServed ? 0 : this.env.isInFile ? 2 : 1;
+  }
+
+  get isIdle(): boolean {
+    return this.representative !== this.share && this.nowMs - this.calledMs > REST_MS;
+  }
+
+  /** The share whose probes stand for this one's mount. */
+  get representative(): string {
+    return (this.group.representative ?? this).share;
+  }
+
+  /** For work that can wait: resolves at an idle share's next turn or call, and at once for any other. */
+  async untilActive(): Promise<void> {
+    if (this.isIdle && !this.stopped) await new Promise<void>((resolve) => this.waitingForTurn.push(resolve));
+  }
+
+  takeTurn(): void {
+    this.releaseWaiting();
+    if (!this.isResting || this.stopped) return;
+    this.isResting = false;
+    void this.probe().then(() => this.next());
+  }
+
+  reopen(): void {
+    if (this.isReopening) return;
+    this.isReopening = true;
+    void this.check().then(() => {
+      this.isReopening = false;
+      if (!this.mayRest) this.takeTurn();
+    });
   }
 
   /** The share as clients' calls reach it. */
   forClients(lease: GateNode["lease"], changes?: GateNode["changes"]): Vfs {
     const { node: name, budget } = this.env;
-    const gate = shareGate(this.root, { budget, group: () => this.device }, { name, lease, changes });
+    this.isServed = true;
+    if (this.standing) this.group.add(this);
+    const admit = () => this.admit();
+    const gate = shareGate(this.root, { budget, group: () => this.device }, { name, lease, changes, admit });
     return { ...gate, nodeDirectory: () => this.nodeDirectory };
   }
 
@@ -136,11 +198,9 @@ export class ShareMonitor {
     return this.env.path;
   }
 
-  /** The first check of the share is in progress, and not overdue. */
+  /** The first check of the share on this mount is in progress, and not overdue. */
   get checking(): boolean {
-    return (
-      this.rejection === UNCHECKED && this.env.runtime.clock.monotonicMs() - this.begunMs < SLOW_CHECK_MS
-    );
+    return this.isReopening || (this.rejection === UNCHECKED && this.nowMs - this.begunMs < SLOW_CHECK_MS);
   }
 
   /** Why this node does not serve the share; empty while it does. */
@@ -167,6 +227,20 @@ export class ShareMonitor {
 
   /** Why this mount must not be used together with the others, and what to do; empty when nothing is known against it. */
   private incoherence(): string {
+    if (this.group.incoherence !== "") return this.group.incoherence;
+    const problem = this.mount === null ? "" : mountProblem(this.mount);
+    if (problem === "") return "";
+    const isAlone = this.mountCoherence.present().length === 0 && this.othersServing().length === 0;
+    return isAlone ? "" : problem;
+  }
+
+  /** The probe that knows what the other nodes say at present. */
+  private get mountCoherence(): CoherenceProbe {
+    return (this.isExchanging ? this : (this.group.representative ?? this)).coherence;
+  }
+
+  /** What the exchanges in this share have found against the mount. */
+  private finding(): string {
     const { coherence, mount } = this;
     const late = [...new Set([...coherence.lateFor(), ...(this.others?.late ?? [])])].sort();
     if (late.length > 0)
@@ -178,8 +252,7 @@ export class ShareMonitor {
         `${others.join(", ")} and ${this.env.node} see different inode numbers for one file, so locks do not meet and handles ` +
         "do not survive a failover: mount it at all nodes in the same way, with numbers of the server's"
       );
-    const isAlone = peers === 0 && this.othersServing().length === 0;
-    return mount === null || isAlone ? "" : mountProblem(mount);
+    return "";
   }
 
   /**
@@ -192,7 +265,7 @@ export class ShareMonitor {
     if (incoherence === "") return "";
     const hasBegun = this.env.serving().includes(node);
     const others = this.othersServing().filter(
-      (name) => !hasBegun || name < node || !this.coherence.isIncoherent(name),
+      (name) => !hasBegun || name < node || !this.mountCoherence.isIncoherent(name),
     );
     if (others.length === 0) return "";
     return `left to ${others.join(", ")}, since ${incoherence} (acceptIncoherent: true serves it all the same)`;
@@ -217,37 +290,126 @@ export class ShareMonitor {
     return this.env.serving().filter((name) => !here.includes(name));
   }
 
+  private get nowMs(): number {
+    return this.env.runtime.clock.monotonicMs();
+  }
+
+  /** The log says which directory the share is, and which ids its files have. Until then the nodes have to meet in it. */
+  private get isSettled(): boolean {
+    const { ownership, fileIds } = this.env;
+    return ownership.accepted !== "" && fileIds.fileIds() !== v1.FileIds.FILE_IDS_UNSET;
+  }
+
+  /** A mount is tested in this share: this node's, or that of a node with other mounts or an earlier release. */
+  private get testsMount(): boolean {
+    return this.representative === this.share || this.coherence.isAsked;
+  }
+
+  /** The latest check has passed. Without identities no directory is checked twice, so a failure since then does not count. */
+  private get hasPassed(): boolean {
+    return this.rejection === "" && (this.place !== "" || !this.env.ownership.known);
+  }
+
+  private get mayRest(): boolean {
+    return this.isIdle && this.place !== "" && this.isSettled && !this.testsMount;
+  }
+
+  private admit(): Promise<void> | null {
+    const wasIdle = this.isIdle;
+    this.calledMs = this.nowMs;
+    if (wasIdle && !this.stopped) this.admission ??= this.wake();
+    return this.admission;
+  }
+
+  private async wake(): Promise<void> {
+    await this.check();
+    this.takeTurn();
+    if (this.hasPassed) return;
+    // A share that is withheld gets no further check, and the operations in flight on it have to end.
+    if (this.stopped) this.env.runtime.scheduler.after(POLL_MS, () => (this.admission = null));
+    // No client takes this error as final. Its next attempt is denied, or goes to another node.
+    const message = `share ${this.share} is not served by ${this.env.node}`;
+    throw new HoldfastError(ErrorCode.LEASE_LOST, message, { next: "holdfast status", retryAfterMs: 100 });
+  }
+
+  private releaseWaiting(): void {
+    for (const resolve of this.waitingForTurn.splice(0)) resolve();
+  }
+
   private next(): void {
     if (this.stopped) return;
-    const isWell = this.place !== "" && this.told === "" && this.env.ownership.accepted !== "";
-    const pauseMs = this.coherence.curious ? CURIOUS_MS : isWell ? REST_MS : POLL_MS;
+    const isWell = this.place !== "" && this.told === "" && this.isSettled;
+    const isCurious = this.place !== "" && this.testsMount && this.coherence.curious;
+    const probeOrRest = () => {
+      this.isResting = this.mayRest;
+      if (this.isResting) this.endExchanges();
+      else void this.probe().then(() => this.next());
+    };
     this.timer = this.env.runtime.scheduler.after(
-      pauseMs,
-      () => void this.probe().then(() => this.next()),
-      isWell && !this.coherence.curious ? "routine" : undefined,
+      isCurious ? CURIOUS_MS : isWell ? REST_MS : POLL_MS,
+      probeOrRest,
+      isWell && !isCurious ? "routine" : undefined,
     );
   }
 
-  /** Its calls follow each other, so it takes one thread. */
   private async probe(): Promise<void> {
-    const thread = this.env.budget.acquire({
-      group: this.probeGroup,
-      lane: `look ${this.share}`,
-      laneMax: 1,
+    if (this.place === "" || !this.isSettled || this.nowMs - this.checkedMs >= POLL_MS) await this.check();
+    // Idle shares queue in one lane, so that many of them at a start leave the storage to the clients.
+    if (this.hasPassed) await this.inLane(this.isIdle ? "idle" : `upkeep ${this.share}`, () => this.keepUp());
+    if (this.place !== "" && !this.stopped) {
+      if (this.testsMount) void this.others?.watch(this.coherence.lives()).then(() => this.reportFinding());
+      if (this.representative === this.share) this.group.passTurn(this.nowMs);
+    }
+    this.tell();
+  }
+
+  private check(): Promise<void> {
+    return this.checks.run("", async () => {
+      await this.inLane(`check ${this.share}`, async () => {
+        this.rejection = await this.examine();
+        if (this.rejection !== "") this.place = "";
+      });
+      this.checkedMs = this.nowMs;
+      if (this.hasPassed) this.admission = null;
     });
+  }
+
+  private async keepUp(): Promise<void> {
+    if (this.stopped || !this.hasPassed) return;
+    const { node, runtime, filePermissions: kind } = this.env;
+    this.nodeDirectory = await renewNodeDirectory(this.vfs, this.mount, node, runtime.clock.wallMs());
+    if (this.testsMount || !this.isSettled) {
+      this.isExchanging = true;
+      const asks = this.representative === this.share;
+      await this.coherence.exchange(this.vfs, this.env.nodes(), this.incoherence() !== "", asks);
+      this.reportFinding();
+    } else {
+      this.endExchanges();
+      await this.coherence.listen(this.vfs, this.env.nodes());
+    }
+    const root = kind && (await this.vfs.stat("", { bare: true }));
+    this.warning = kind && root ? await checkRoot(this.share, this.path, kind, root.mode) : null;
+    if (this.updated !== this.place && (await this.env.updateTree?.(this.vfs, () => this.stopped)))
+      this.updated = this.place;
+  }
+
+  private endExchanges(): void {
+    if (!this.isExchanging) return;
+    this.isExchanging = false;
+    this.coherence.pause();
+    this.reportFinding();
+  }
+
+  private reportFinding(): void {
+    this.group.report(this.share, this.finding());
+  }
+
+  /** Runs a part of a probe. Its calls follow each other, so it takes one thread. */
+  private async inLane(lane: string, part: () => Promise<void>): Promise<void> {
+    const thread = this.env.budget.acquire({ group: this.probeGroup, lane, laneMax: 1 });
     await thread.turn;
     try {
-      this.rejection = await this.examine();
-      if (this.rejection === "") {
-        const { node, runtime } = this.env;
-        this.nodeDirectory = await renewNodeDirectory(this.vfs, this.mount, node, runtime.clock.wallMs());
-        await this.coherence.exchange(this.vfs, this.env.nodes(), this.incoherence() !== "");
-        const kind = this.env.filePermissions;
-        const root = kind && (await this.vfs.stat("", { bare: true }));
-        this.warning = kind && root ? await checkRoot(this.share, this.path, kind, root.mode) : null;
-        if (this.updated !== this.place && (await this.env.updateTree?.(this.vfs, () => this.stopped)))
-          this.updated = this.place;
-      } else this.place = "";
+      await part();
     } catch (thrown) {
       // The canary checks whether storage in use responds. The next probe reopens it: the open root may be
       // stale.
@@ -258,8 +420,6 @@ export class ShareMonitor {
     } finally {
       thread.release();
     }
-    if (this.place !== "" && !this.stopped) void this.others?.watch(this.coherence.lives());
-    this.tell();
   }
 
   /** Why the directory at the path is not served; empty if it is, and then operations go to it. */
@@ -290,14 +450,15 @@ export class ShareMonitor {
       if (held && this.tried) return "";
       const content = held ? "" : ((await this.env.contentRejection?.()) ?? "");
       if (content !== "") return content;
-      const fitness = await tryStorage(found, this.env.node);
+      const [device = ""] = directory.split(":");
+      const fitness = await this.env.groups.of(device, mountId).tryShare(found, this.env.node);
       this.tried = fitness !== "full";
       if (fitness !== "full" && !fitness.fit) return fitness.why;
       if (held) return "";
       this.place = place;
       this.mount = await this.env.mount(mountId);
       this.root.replace(found);
-      this.device = directory.split(":")[0] ?? "";
+      this.device = device;
       const isRemount = this.standing && mountId !== this.mountId;
       this.mountId = mountId;
       if (isRemount || !this.standing)
@@ -305,6 +466,7 @@ export class ShareMonitor {
           this.mount && mayCache(this.mount)
             ? new OthersWatch(this.forProbes, this.env.runtime.scheduler)
             : null;
+      this.moveTo(this.env.groups.of(device, mountId));
       if (isRemount) {
         this.coherence.remounted();
         this.onRemount();
@@ -317,6 +479,16 @@ export class ShareMonitor {
     }
   }
 
+  private moveTo(group: MountGroup): void {
+    if (group === this.group || this.stopped) return;
+    const former = this.group;
+    this.group = group;
+    former.remove(this);
+    // Before the node registers again: each share that moved later would cost it another incarnation.
+    former.reopenAll();
+    group.add(this);
+  }
+
   /** True when a majority of the nodes see this very directory. */
   private agreed(): boolean {
     const here = [this.env.node, ...this.coherence.present()];
@@ -327,10 +499,11 @@ export class ShareMonitor {
   }
 
   private get waited(): boolean {
-    return this.env.runtime.clock.monotonicMs() - this.begunMs >= AGREE_ALONE_MS;
+    return this.nowMs - this.begunMs >= AGREE_ALONE_MS;
   }
 
   private tell(): void {
+    if (this.isReopening) return;
     const present = [this.unserved, ...this.doubts].filter((text) => text !== "").join("; ");
     if (present === this.told) return;
     this.told = present;

@@ -26,14 +26,31 @@ export async function tryStorage(vfs: Vfs, node: string): Promise<Fitness> {
     const why = await firstProblem(vfs, names as [string, string, string]);
     return why === "" ? { fit: true } : { fit: false, why };
   } catch (thrown) {
-    const error = HoldfastError.from(thrown);
-    if (error.code === ErrorCode.DISK_FULL) return "full";
-    if (error.code === ErrorCode.ACCESS_DENIED)
-      return { fit: false, why: `the node's user may not write there (${error.message})` };
-    throw error;
+    return fitnessAfter(thrown);
   } finally {
     await clean().catch(() => {});
   }
+}
+
+/** The part of the trial in which directories of one mount can differ. */
+export async function tryWriting(vfs: Vfs, node: string): Promise<Fitness> {
+  const name = `${EFFECTS_DIRECTORY}/trial-${node}-a`;
+  try {
+    await ensureEffectsDirectory(vfs);
+    await unless(ErrorCode.OBJECT_NAME_COLLISION, closed(vfs.create(name)));
+    await removeIfThere(vfs, name);
+    return { fit: true };
+  } catch (thrown) {
+    return fitnessAfter(thrown);
+  }
+}
+
+function fitnessAfter(thrown: unknown): Fitness {
+  const error = HoldfastError.from(thrown);
+  if (error.code === ErrorCode.DISK_FULL) return "full";
+  if (error.code === ErrorCode.ACCESS_DENIED)
+    return { fit: false, why: `the node's user may not write there (${error.message})` };
+  throw error;
 }
 
 async function firstProblem(vfs: Vfs, [first, second, third]: [string, string, string]): Promise<string> {

@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ShareOwnership, type ShareRegister } from "../../../src/vfs/shares/share-ownership.js";
 import type { Mount } from "../../../src/vfs/shares/mounts.js";
+import { MountGroups } from "../../../src/vfs/shares/mount-group.js";
 import { ShareMonitor } from "../../../src/vfs/shares/monitor.js";
 import { PosixVfs } from "../../../src/vfs/posix-vfs.js";
 import { ThreadBudget } from "../../../src/vfs/thread-budget.js";
@@ -52,6 +53,7 @@ describe("the keeper of a share", () => {
       ownership: new ShareOwnership({ node, register, adopt: undefined, newId: () => `${++ids}` }),
       fileIds: { fileIds: () => null, choose: async () => {} },
       budget: new ThreadBudget(8),
+      groups: new MountGroups(),
       acceptIncoherent,
       filePermissions: node === "with-acls" ? "ACLs" : undefined,
     });

@@ -3,6 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ShareOwnership } from "../../../src/vfs/shares/share-ownership.js";
+import { MountGroups } from "../../../src/vfs/shares/mount-group.js";
 import { ShareMonitor } from "../../../src/vfs/shares/monitor.js";
 import { sambaAclRejection } from "../../../src/vfs/shares/samba-acls.js";
 import { extendedAttributes } from "../../../src/vfs/extended-attributes.js";
@@ -53,6 +54,7 @@ describe("a share that carries Samba's ACLs", () => {
       ownership: new ShareOwnership({ node: "n1", register, adopt: undefined, newId: () => "1" }),
       fileIds: { fileIds: () => null, choose: async () => {} },
       budget: new ThreadBudget(8),
+      groups: new MountGroups(),
       acceptIncoherent: false,
       contentRejection: () => sambaAclRejection(path),
     });
