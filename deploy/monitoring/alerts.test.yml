@@ -4,6 +4,14 @@ evaluation_interval: 15s
 tests:
   - interval: 1m
     input_series:
+      - { series: 'holdfast_serves_files{instance="n1",job="holdfast"}', values: '0x10' }
+      - { series: 'holdfast_lease_left_seconds{instance="n1",job="holdfast"}', values: '1x10' }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing",severity="critical"})
+        eval_time: 1m
+        exp_samples: [{ labels: '{alertname="HoldfastNoNodeServesFiles"}', value: 1 }]
+  - interval: 1m
+    input_series:
       - { series: 'holdfast_peer_lag_seconds{peer="n2",instance="n1",job="holdfast"}', values: '5x10' }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -34,6 +42,8 @@ tests:
   - interval: 1m
     input_series:
       - { series: 'holdfast_lease_left_seconds{instance="n1",job="holdfast"}', values: '-3x10' }
+      - { series: 'holdfast_serves_files{instance="n1",job="holdfast"}', values: '0x10' }
+      - { series: 'holdfast_lease_left_seconds{instance="n2",job="holdfast"}', values: '1x10' }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 2m

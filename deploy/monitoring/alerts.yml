@@ -20,6 +20,14 @@ groups:
         annotations:
           summary: "No node knows a leader: nothing can be changed, clients wait"
           next: "start the nodes that are down; if the quorum is permanently lost: docs/operating/recovery.md#the-majority-is-lost"
+      - alert: HoldfastNoNodeServesFiles
+        # Nodes of 0.3.0 have only the second metric.
+        expr: max by (job) (holdfast_serves_files or holdfast_lease_left_seconds > bool 0) == 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "No node serves files: clients wait"
+          next: "holdfast status says why"
       - alert: HoldfastServesNoFiles
         expr: holdfast_lease_left_seconds <= 0
         for: 1m

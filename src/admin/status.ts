@@ -1,6 +1,7 @@
 import { type ClockOffset, clockOffset, clockWarning } from "../wire/clock-offset.js";
 import { num } from "../wire/format.js";
 import type { v1 } from "../wire/index.js";
+import { servesFiles } from "../wire/serves-files.js";
 import { type Response, type AskedCluster, askAllNodes, askAny, askOne, within } from "./ask.js";
 
 /** Longest wait for a node to say how it is. */
@@ -152,6 +153,18 @@ export function byNode(a: { readonly node: string }, b: { readonly node: string 
 /** The name of the node that leads; undefined when none of them says so. */
 export async function leaderOf(cluster: AskedCluster): Promise<string | undefined> {
   return (await collectStatus(cluster)).find((row) => row.role === "leader")?.node;
+}
+
+/** True if the cluster has file nodes, and none that responds serves files. `endpoints` are those that respond. */
+export async function noNodeServes(
+  cluster: AskedCluster,
+  rows: readonly Pick<StatusRow, "roles" | "leaseLeftMs" | "shares">[],
+): Promise<boolean> {
+  if (cluster.endpoints.length === 0 || rows.some(servesFiles)) return false;
+  if (rows.some(({ roles }) => roles.includes("file-node"))) return true;
+  // Only the log knows whether the nodes that are down are file nodes.
+  const listed = await askAny(within(cluster, LOOK_MS), "ListNodes", { stale: true }).catch(() => null);
+  return listed?.nodes.some(({ shares }) => shares.length > 0) ?? false;
 }
 
 /** True if the cluster can change something at this moment; `endpoints` are those that answer. */

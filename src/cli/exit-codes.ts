@@ -7,7 +7,7 @@ export const EXIT = {
   usage: 2,
   /** It works, but not everything is well: a node is unreachable or reports a fault. */
   degraded: 3,
-  /** No node answers, or there is no quorum. */
+  /** No node responds, there is no quorum, or no node serves files. */
   unavailable: 4,
   /** The world is not as the command expected: nothing was done. */
   precondition: 5,

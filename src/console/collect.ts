@@ -6,7 +6,7 @@ import { failoverRow } from "../admin/failovers.js";
 import { eventsOfAll } from "../admin/read-events.js";
 import { type EventRow, merge } from "../admin/merge-events.js";
 import { hex, num } from "../wire/format.js";
-import { collectStatus, hasQuorum, type StatusRow } from "../admin/status.js";
+import { collectStatus, hasQuorum, noNodeServes, type StatusRow } from "../admin/status.js";
 import { heldBy, virtualIpOf } from "../admin/virtual-ip.js";
 import { headlineOf } from "./headline.js";
 import { HOUR_MS, LANE_KINDS, lanes } from "./lanes.js";
@@ -77,6 +77,7 @@ export class Collector {
       ...headlineOf({
         nodes,
         quorum,
+        noNodeServes: await noNodeServes(asked, rows),
         waits: waits.length,
         moves,
         underWay: inFlight,

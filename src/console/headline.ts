@@ -5,6 +5,7 @@ import type { MoveView, NodeView } from "./picture.js";
 export interface Situation {
   readonly nodes: readonly NodeView[];
   readonly quorum: boolean;
+  readonly noNodeServes?: boolean;
   readonly waits: number;
   /** Why the first node does not answer: a certificate may be missing. */
   readonly silence?: string;
@@ -35,6 +36,8 @@ export function headlineOf(situation: Situation): { readonly headline: string; r
       headline: down.length === 0 ? "The nodes are electing a leader." : `Only ${list(up)} ${is(up)} up.`,
       lead: `No quorum: files cannot be opened or changed until ${down.length === 0 ? "a leader is elected" : `${list(down, "or")} returns`}.`,
     };
+  if (situation.noNodeServes)
+    return { headline: "No node serves files.", lead: "Clients wait. Each node's reason is below." };
   const away = underWay !== null && down.includes(underWay.from);
   // Where a node that failed is back, clients that have not come yet have nothing to do.
   if (underWay !== null && (away || !underWay.failed)) {

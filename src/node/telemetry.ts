@@ -2,6 +2,7 @@ import { protocolOf } from "../admin/records.js";
 import type { SessionRecord } from "../state/index.js";
 import { hex } from "../wire/format.js";
 import { v1 } from "../wire/index.js";
+import { servesFiles } from "../wire/serves-files.js";
 import type { PromMeter } from "../runtime/index.js";
 import { FAILOVER_METRICS_HELP, failoverGauges } from "./failover-metrics.js";
 import { type NodeView, nodeState } from "./node-state.js";
@@ -39,6 +40,7 @@ const HELP: Readonly<Record<string, string>> = {
   locks: "Byte-range locks in the replicated state",
   sessions_owned: "Sessions owned by this node",
   lease_left_ms: "Time left on this file node's lease; zero or less if not held",
+  serves_files: "1 while this file node holds its lease, and the storage of a share responds",
   event_loop_delay_ms: "Event loop delay",
   event_loop_stalls: "Event loop stalls long enough to suspend failure detection",
   event_loop_delay_p99_ms: "Event loop delay in the last seconds, p99",
@@ -124,7 +126,7 @@ export function metricsText(
       event_loop_delay_max_ms: loopDelay.percentileMs(100),
       process_resident_bytes: process.memoryUsage.rss(),
       ...(config.nfs === undefined ? {} : { nfs_clients: nfsClients(replica.state.sessionsOf(config.name)) }),
-      ...(lease === undefined ? {} : { lease_left_ms: lease }),
+      ...(lease === undefined ? {} : { lease_left_ms: lease, serves_files: servesFiles({ leaseLeftMs: lease, shares: view.shareStates() }) ? 1 : 0 }),
       ...(certificates === null
         ? {}
         : {

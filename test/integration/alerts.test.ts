@@ -186,6 +186,7 @@ scrape_configs: [{ job_name: holdfast, static_configs: [{ targets: ${targets} }]
     await fires(
       "HoldfastNodeAway",
       "HoldfastNoLeader",
+      "HoldfastNoNodeServesFiles",
       "HoldfastServesNoFiles",
       "HoldfastProblem",
       "HoldfastLinkDown",

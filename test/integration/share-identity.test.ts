@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect } from "../../src/client/index.js";
+import { Collector } from "../../src/console/collect.js";
 import { TestCluster, until } from "./cluster.js";
 
 /** Where a node's configuration says that its share is. */
@@ -70,6 +71,13 @@ describe("a share that is not there", function () {
           await errorsOf(cluster, "n1"),
         ),
       );
+      const { code } = await until("status says that nothing is served", 60_000, async () => {
+        const status = await cluster.cli("status");
+        return /^no node serves files: /m.test(status.stderr) ? status : null;
+      });
+      assert.equal(code, 4);
+      const collector = new Collector({ endpoints: cluster.endpoints.split(","), timeoutMs: 60_000 });
+      await until("the console says so", 60_000, async () => (await collector.picture()).headline === "No node serves files.");
       for (const { name } of cluster.nodes) {
         await cluster.kill(name, "SIGTERM");
         setShare(cluster, name, cluster.share, `, adopt: ${rejection[1]}`);

@@ -3,7 +3,7 @@ import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { duration, fineDuration, localTime, size } from "../../wire/format.js";
 import { type Column, figure, printListing } from "../output.js";
-import { collectStatus, hasQuorum, type StatusRow } from "../../admin/status.js";
+import { collectStatus, hasQuorum, noNodeServes, type StatusRow } from "../../admin/status.js";
 import { heldBy, virtualIpOf } from "../../admin/virtual-ip.js";
 import { quoted } from "../../wire/shell.js";
 
@@ -116,6 +116,10 @@ export async function status(context: CliContext): Promise<number> {
     context.say(
       "no quorum: nothing can be changed. Next: start the nodes that are down (holdfast node --config FILE)",
     );
+    return EXIT.unavailable;
+  }
+  if (await noNodeServes({ ...context, endpoints: responding }, rows)) {
+    context.say("no node serves files: clients wait. Next: repair what the nodes report above");
     return EXIT.unavailable;
   }
   const verdict = degraded(rows);
