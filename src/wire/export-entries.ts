@@ -74,14 +74,17 @@ const SWITCHES = [
   ["secure", "insecure"],
 ] as const;
 
+/** Marks the root of NFS 4. exportfs reads numbers as C does. */
+export const ROOT_FSID = /^fsid=((0[xX])?0+|root)$/;
+
 /** Options that ask for what Holdfast does anyway, or allow a shortcut that it need not take. */
 const SATISFIED =
-  /^(a?sync|(no_)?wdelay|(no_)?subtree_check|hide|nocrossmnt|(in)?secure_locks|(no_)?auth_nlm|no_acl|no_pnfs|nordirplus|sec=sys|xprtsec=none|fsid=(?!(0+|root)$)[\da-fA-F:-]+)$/;
+  /^(a?sync|(no_)?wdelay|(no_)?subtree_check|hide|nocrossmnt|(in)?secure_locks|(no_)?auth_nlm|no_acl|no_pnfs|nordirplus|sec=sys|xprtsec=none|fsid=(0[xX][\da-fA-F]+|[\da-fA-F:-]+))$/;
 
 const UNSUPPORTED: readonly (readonly [RegExp, string])[] = [
   [/^sec=/, "Holdfast's NFS has only sec=sys, and no Kerberos"],
   [/^xprtsec=/, "Holdfast's NFS has no TLS"],
-  [/^fsid=(0+|root)$/, "the root of the server is the list of its shares"],
+  [ROOT_FSID, "the root of the server is the list of its shares"],
   [/^(crossmnt|nohide)$/, "a share is one file system"],
   [/^(mp|mountpoint)(=|$)/, "a share is withheld by itself while its storage is missing"],
   [/^((refer|replicas|reexport)=|(pnfs|security_label|acl)$)/, "Holdfast does not have that feature"],
@@ -90,7 +93,7 @@ const UNSUPPORTED: readonly (readonly [RegExp, string])[] = [
 /** Why an option of exports(5) cannot be honoured; empty if it can. */
 export function optionProblem(option: string): string {
   const isSwitch = SWITCHES.some((pair) => pair.some((name) => name === option));
-  if (isSwitch || /^anon[ug]id=/.test(option) || SATISFIED.test(option)) return "";
+  if (isSwitch || /^anon[ug]id=/.test(option) || (SATISFIED.test(option) && !ROOT_FSID.test(option))) return "";
   return UNSUPPORTED.find(([names]) => names.test(option))?.[1] ?? "there is no such option";
 }
 

@@ -30,6 +30,10 @@ EXPORT {
 EXPORT { Path = /site/b; FSAL { Name = XFS; } }
 `;
 
+const ganeshaExport = (id: string, name: string, clients: string) =>
+  `EXPORT { Export_Id = ${id}; Path = /site/${name}; PrivilegedPort = true; Anonymous_Uid = 65534; Anonymous_Gid = 65534;
+    FSAL { Name = VFS; } CLIENT { Clients = ${clients}; Access_Type = RW; } }\n`;
+
 describe("holdfast import nfs", () => {
   let directory: string;
   let seed: number;
@@ -96,6 +100,9 @@ describe("holdfast import nfs", () => {
       ["/site/a ::/126(rw) ::1(sec=krb5p)", ["a: ::(rw) ::2/127(rw)"], /for ::1 is left out: .*Kerberos/],
       ["/site/a ::/64(rw) kiosk(ro)", [], /for ::\/64 is left out: it may include kiosk/],
       ["/site/a ::/64 admin(rw)", ["a: ::/64(ro)"], /for admin is left out: names/],
+      ["/site ::1(fsid=0x0)\n/site/a ::1(rw,fsid=0x10)", ["a: ::1(rw)"], /\/site is left out: it is the root/],
+      [ganeshaExport("1", "a", "192.0.2.*, 198.51.*.*, 203.0.113.*.*"), ["a: 192.0.2.0/24(rw) 198.51.0.0/16(rw)"], /for 203.0.113.\*.\* is left out/],
+      [ganeshaExport("16", "b", "::1") + ganeshaExport("0x10", "a", "::1"), ["b: ::1(rw)"], /\/site\/a is left out: .*config:1 has the same Export_Id/],
       ["/site ::1(fsid=0)\n/site/a ::1(rw)", ["a: ::1(rw)"], /\/site is left out: it is the root/],
       ["/site ::1\n/site/a ::1(rw)", ["site: ::1(ro)"], /\/site\/a is left out: it overlaps/],
       ["/site ::/64(rw)\n/site/a ::1", ["a: ::1(ro)"], /\/site is left out: it contains \/site\/a/],

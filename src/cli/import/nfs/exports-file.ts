@@ -1,7 +1,7 @@
 /** Reads exports(5). */
 import { relative, resolve } from "node:path";
 import { isWithin } from "../../../runtime/is-within.js";
-import { fieldsOfOptions, optionProblem } from "../../../wire/export-entries.js";
+import { fieldsOfOptions, optionProblem, ROOT_FSID } from "../../../wire/export-entries.js";
 import { wordsOf } from "../../../wire/typed-values.js";
 import {
   type ClientRule,
@@ -20,7 +20,6 @@ interface Item {
   readonly options: readonly string[];
 }
 
-const ROOT = /^fsid=(0+|root)$/;
 /** Options without which no client gets more. */
 const DISPENSABLE = /^(crossmnt|nohide|acl|pnfs|security_label|(mp|mountpoint|replicas|reexport)(=.*)?)$/;
 const TRANSLATED = /^(sec|xprtsec|refer)=/;
@@ -30,7 +29,7 @@ const TOKEN = /#.*|\\\n|\n|(?:"[^"\n]*"|\\(?!\n)|[^\s"\\])+|"/g;
 /** The lines for one directory add up, also across files. */
 export function parseExports(files: readonly ConfigFile[]): ServerExport[] {
   const all = files.flatMap(linesOf).flatMap(itemsOf);
-  const root = all.find(({ options }) => options.some((option) => ROOT.test(option)))?.path ?? "/";
+  const root = all.find(({ options }) => options.some((option) => ROOT_FSID.test(option)))?.path ?? "/";
   return [...new Set(all.map(({ path }) => path))].map((path) => {
     const items = all.filter((item) => item.path === path);
     return {
@@ -99,7 +98,7 @@ function rankOf(clients: string): number {
 function ruleOf({ where, clients: written, options }: Item): ClientRule {
   const unknown = options.find(
     (option) =>
-      optionProblem(option) !== "" && ![ROOT, DISPENSABLE, TRANSLATED].some((kind) => kind.test(option)),
+      optionProblem(option) !== "" && ![ROOT_FSID, DISPENSABLE, TRANSLATED].some((kind) => kind.test(option)),
   );
   if (unknown !== undefined) throw syntaxError(where, `there is no option ${JSON.stringify(unknown)}`);
   const clients = written || "*";

@@ -2,7 +2,7 @@
 import { resolve } from "node:path";
 import { isUnspecified } from "../../../wire/address.js";
 import { optionProblem, type Squash } from "../../../wire/export-entries.js";
-import { booleanOf, posixIdOf, wordsOf } from "../../../wire/typed-values.js";
+import { booleanOf, expandNetwork, posixIdOf, wordsOf } from "../../../wire/typed-values.js";
 import { type Block, parseBlocks } from "./ganesha-syntax.js";
 import {
   type ClientRule,
@@ -47,7 +47,10 @@ export function parseGanesha(files: readonly ConfigFile[]): ServerExport[] {
   const ofServer = isUnspecified(bound)
     ? []
     : [`Ganesha listens only on ${bound}: choose the nodes' addresses accordingly`];
-  return within(tops, "export").flatMap((block) => {
+  const exports = within(tops, "export");
+  const ids = exports.map((block) => numberOf(textOf([block], "export_id")?.toLowerCase() ?? ""));
+  return exports.flatMap((block, i) => {
+    const first = ids[i] === undefined ? block : exports[ids.indexOf(ids[i])];
     const fsal = within([block], "fsal");
     const backend = textOf(fsal, "name")?.toLowerCase() ?? "";
     if (backend === "pseudo") return [];
@@ -73,6 +76,9 @@ export function parseGanesha(files: readonly ConfigFile[]): ServerExport[] {
       ...(!isDirectory && {
         problem: `its Path and its FSAL (${backend || "none"}) name no directory that Holdfast can serve`,
       }),
+      ...(first !== block && {
+        problem: `Ganesha rejects it, since the export at ${first?.where} has the same Export_Id`,
+      }),
       notes: [...ofServer, ...ignored(names.filter((name) => !TRANSLATED.includes(name)))],
     };
   });
@@ -88,11 +94,24 @@ function clientsOf({ parameters }: Block): string[] {
 }
 
 /** Numbers are written as in C, and a negative one counts down from 2^32. */
-function idOf(text: string, where: string): number | undefined {
+function numberOf(text: string): number | undefined {
   const [, minus, digits] = /^(-?)(0x[\da-f]+|0[0-7]*|[1-9]\d*)$/.exec(text) ?? [];
   if (digits === undefined) return undefined;
   const number = Number(digits.replace(/^0(?=\d)/, "0o"));
-  return posixIdOf(String(minus ? 2 ** 32 - number : number), where);
+  return minus ? 2 ** 32 - number : number;
+}
+
+function idOf(text: string, where: string): number | undefined {
+  const number = numberOf(text);
+  return number === undefined ? undefined : posixIdOf(String(number), where);
+}
+
+/** Ganesha also matches a pattern against the client's address as text, so `10.1.*` is a network. */
+function networksOf(clients: string): string[] | null {
+  // Some versions take this address for every host.
+  if (clients === "0.0.0.0") return null;
+  const isPrefix = /^((0|[1-9]\d*)\.)+\*(\.\*)*$/.test(clients) && clients.split(".").length <= 4;
+  return networksOfClients(isPrefix ? expandNetwork(clients).join() : clients);
 }
 
 /** `blocks`: a permission that one does not set comes from the next. */
@@ -107,8 +126,7 @@ function ruleOf(clients: string, blocks: readonly Block[]): ClientRule {
     if (value === undefined) throw syntaxError(where, `${name} cannot be ${JSON.stringify(values.join())}`);
     return value;
   };
-  // Some versions take this address for every host.
-  const rule = { clients, networks: clients === "0.0.0.0" ? null : networksOfClients(clients), grant: null };
+  const rule = { clients, networks: networksOf(clients), grant: null };
   const access = read("access_type", "none", (text) => /^(none|r[ow]|mdonly(_ro)?)$/.exec(text)?.[0]);
   if (access === "none") return rule;
   if (access.startsWith("mdonly")) return { ...rule, loss: "access to metadata alone has no equivalent" };

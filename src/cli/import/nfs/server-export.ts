@@ -55,7 +55,7 @@ export function readConfigFile(name: string): ConfigFile {
 export const syntaxError = (where: string, what: string): Error =>
   usageError(`${where}: ${what}`, "correct that line in a copy of the file, and import the copy");
 
-/** To both servers `10.1.*` is a pattern for host names. */
+/** Null for a pattern: Linux's server matches even `10.1.*` against host names only. */
 export function networksOfClients(clients: string): string[] | null {
   if (clients !== "*" && /[*[]/.test(clients)) return null;
   const networks = networksWithout(expandNetwork(clients), []);
