@@ -62,7 +62,10 @@ await inLab(SHARES, async (lab) => {
   for (let fromMs = 0; fromMs <= SETTLE_MS; fromMs += WINDOW_MS) {
     const beforeMs = labCpuMs();
     await sleep(WINDOW_MS);
-    print(`nodes and storage, from ${fromMs / 1_000} s`, `${((labCpuMs() - beforeMs) / WINDOW_MS).toFixed(2)} cores`);
+    print(
+      `nodes and storage, from ${fromMs / 1_000} s`,
+      `${((labCpuMs() - beforeMs) / WINDOW_MS).toFixed(2)} cores`,
+    );
   }
   const [n1, , n3] = lab.nodes;
   const session = await connect({ nodes: [n1.grpc] });

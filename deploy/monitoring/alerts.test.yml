@@ -4,6 +4,20 @@ evaluation_interval: 15s
 tests:
   - interval: 1m
     input_series:
+      - { series: 'holdfast_share_size_bytes{share="a",instance="n1",job="holdfast"}', values: '100x10' }
+      - { series: 'holdfast_share_free_bytes{share="a",instance="n1",job="holdfast"}', values: '4x10' }
+      - { series: 'holdfast_share_size_bytes{share="b",instance="n1",job="holdfast"}', values: '100x10' }
+      - { series: 'holdfast_share_free_bytes{share="b",instance="n1",job="holdfast"}', values: '50x10' }
+      - { series: 'holdfast_share_inodes{share="b",instance="n1",job="holdfast"}', values: '100x10' }
+      - { series: 'holdfast_share_free_inodes{share="b",instance="n1",job="holdfast"}', values: '0x10' }
+      - { series: 'holdfast_share_size_bytes{share="unknown",instance="n1",job="holdfast"}', values: '0x10' }
+      - { series: 'holdfast_share_free_bytes{share="unknown",instance="n1",job="holdfast"}', values: '0x10' }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples: [{ labels: '{alertname="HoldfastShareFillsUp"}', value: 2 }]
+  - interval: 1m
+    input_series:
       - { series: 'holdfast_serves_files{instance="n1",job="holdfast"}', values: '0x10' }
       - { series: 'holdfast_lease_left_seconds{instance="n1",job="holdfast"}', values: '1x10' }
     promql_expr_test:

@@ -55,6 +55,15 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B left on its data disk"
           next: "df -h on its host"
+      - alert: HoldfastShareFillsUp
+        expr: >-
+          min by (job, share) (holdfast_share_free_bytes / holdfast_share_size_bytes < 0.05
+          or holdfast_share_free_inodes / holdfast_share_inodes < 0.05)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Share {{ $labels.share }} has {{ $value | humanizePercentage }} of its bytes or inodes left"
+          next: "delete files, raise the quota, or add storage"
       - alert: HoldfastDiskSlow
         expr: histogram_quantile(0.99, rate(holdfast_fsync_seconds_bucket[5m])) > 0.1
         for: 5m

@@ -30,6 +30,7 @@ export interface NodeView
     | "warnings"
     | "notes"
     | "shareStates"
+    | "measuredSpace"
     | "needsAddress"
     | "hasStarted"
   > {

@@ -173,7 +173,8 @@ export class Rights {
     const aliases = await aliasesOf([share]);
     const known = this.aliases.get(share.name) ?? [];
     this.aliases.set(share.name, aliases);
-    if (JSON.stringify([...aliases]) !== JSON.stringify([...known]) && this.mayChangeOverlaps(share)) this.apply();
+    if (JSON.stringify([...aliases]) !== JSON.stringify([...known]) && this.mayChangeOverlaps(share))
+      this.apply();
     return this.inForce.withheld.find((each) => each.share.name === share.name)?.why ?? "";
   }
 
@@ -182,7 +183,13 @@ export class Rights {
     const { shares, withheld } = this.inForce;
     const share = shares.find((each) => each.name === name);
     if (share === undefined || withheld.length > 0) return true;
-    return overlapOf(share, shares.filter((each) => each !== share), this.allAliases()) !== null;
+    return (
+      overlapOf(
+        share,
+        shares.filter((each) => each !== share),
+        this.allAliases(),
+      ) !== null
+    );
   }
 
   private allAliases(): Aliases {

@@ -34,7 +34,7 @@ import { ServedShares } from "./shares/served-shares.js";
 import { aclModeOf, newFileModeOf, settingDoubts } from "./shares/share-settings.js";
 import type { v1 } from "../wire/index.js";
 import { SnapshotWatch } from "./shares/snapshot-watch.js";
-import { reportedSizes, spaceReader } from "./shares/share-space.js";
+import { type Measured, reportedSizes, spaceReader, spaceWarnings } from "./shares/share-space.js";
 import { shareStates } from "./shares/share-states.js";
 import type { Protocol } from "../protocols/api.js";
 import { ClientListener } from "./virtual-ips/client-listener.js";
@@ -91,6 +91,8 @@ export interface Roles {
   /** What an operator should know, and need not change. */
   notes(): readonly string[];
   shareStates(): v1.IShareState[];
+  /** Asks no storage. */
+  measuredSpace(): readonly Measured[];
   shareSpace(): Promise<v1.IShareSpace[]>;
   /** The virtual IP has to stay for a moment, also at a node that stops or is drained: responses are still to go out. */
   needsAddress(): boolean;
@@ -157,6 +159,7 @@ export async function startRoles(parts: RoleParts, grpc: GrpcServer): Promise<Ro
       warnings: () => coordinator.warnings(),
       notes: () => [],
       shareStates: () => [],
+      measuredSpace: () => [],
       shareSpace: async () => [],
       needsAddress: () => false,
       hasStarted: () => true,
@@ -357,11 +360,17 @@ async function startFileNode(parts: FileNodeParts, grpc: GrpcServer, role: Coord
       ...rights.warnings,
       ...snapshots.warnings(config.shares),
       ...stuckEffects(fileNode.core).warnings,
+      ...spaceWarnings(served.all),
       ...served.all.flatMap(({ warning }) => warning ?? []),
     ],
     shareStates: () => shareStates(served.all, lease.doubts),
-    shareSpace: spaceReader(shares, runtime.scheduler),
     hasStarted: () => hasStarted,
+    measuredSpace: () => served.all,
+    // Not through the gates for clients, or an open console would keep every share awake.
+    shareSpace: spaceReader(
+      () => served.all.map(({ share, forProbes }) => [share, forProbes]),
+      runtime.scheduler,
+    ),
     needsAddress: () => protocols.some((protocol) => protocol.needsAddress?.()),
     rejectedOpens: () => fileNode.core.rejectedOpens.list(),
     async stop() {

@@ -7,6 +7,7 @@ import type { PromMeter } from "../runtime/index.js";
 import { FAILOVER_METRICS_HELP, failoverGauges } from "./failover-metrics.js";
 import { type NodeView, nodeState } from "./node-state.js";
 import { faultGauges } from "./partial-faults.js";
+import { spaceGauges } from "./shares/share-space.js";
 import { build } from "../runtime/version.js";
 import type { VirtualIps } from "./virtual-ips/virtual-ips.js";
 
@@ -48,6 +49,10 @@ const HELP: Readonly<Record<string, string>> = {
   fsync_ms: "Latency of one write batch, including fsync",
   storage_failures: "Writes that failed; the first one stops the node",
   disk_free_bytes: "Free space on the data directory's file system",
+  share_size_bytes: "Size of a share's storage or CephFS quota; 0 if it reports none",
+  share_free_bytes: "Bytes that can still be written to a share",
+  share_inodes: "Inodes of a share's storage or CephFS quota; 0 without a limit",
+  share_free_inodes: "Inodes that a share has left",
   disk_full: "1 while commands that need space are rejected",
   disk_writes_without_space: "Writes retried after the disk was full",
   certificate_expiry_timestamp_seconds: "Expiry of this node's certificate or its CA's, as Unix time",
@@ -97,6 +102,7 @@ export function metricsText(
   logLinesDropped: () => number,
 ): () => Promise<string> {
   const { config, replica, loopDelay, certificates } = view;
+  const setSpaceGauges = spaceGauges(meter);
   return () => {
     const status = replica.status();
     const { raft } = status;
@@ -126,7 +132,12 @@ export function metricsText(
       event_loop_delay_max_ms: loopDelay.percentileMs(100),
       process_resident_bytes: process.memoryUsage.rss(),
       ...(config.nfs === undefined ? {} : { nfs_clients: nfsClients(replica.state.sessionsOf(config.name)) }),
-      ...(lease === undefined ? {} : { lease_left_ms: lease, serves_files: servesFiles({ leaseLeftMs: lease, shares: view.shareStates() }) ? 1 : 0 }),
+      ...(lease === undefined
+        ? {}
+        : {
+            lease_left_ms: lease,
+            serves_files: servesFiles({ leaseLeftMs: lease, shares: view.shareStates() }) ? 1 : 0,
+          }),
       ...(certificates === null
         ? {}
         : {
@@ -144,6 +155,7 @@ export function metricsText(
       meter.total(`log_lines_dropped${suffix}`, logLinesDropped());
       meter.total(`process_cpu_seconds${suffix}`, (cpu.user + cpu.system) / 1e6);
     }
+    setSpaceGauges(view.measuredSpace());
     failoverGauges(meter, replica.state.failovers());
     faultGauges(meter, replica, config.name);
     return meter.text();

@@ -231,7 +231,8 @@ export interface Vfs {
    * can. With `fileId`, it fails if another file has the name `from`.
    */
   copy(from: string, to: string, fileId?: string): Promise<void>;
-  space(): Promise<VfsSpace>;
+  /** Within the quotas of that directory, where the storage tells them. The default is the share's root. */
+  space(directory?: string): Promise<VfsSpace>;
   /** Fails with OBJECT_PATH_NOT_FOUND. Optional: call it through `openDirectory` of directory.ts. */
   openDirectory?(path: string): Promise<OpenDirectory>;
   /** @deprecated Nothing calls it; see `openDirectory`. */

@@ -1,6 +1,6 @@
 import type { Runtime, Timer } from "../runtime/api.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
-import type { Vfs } from "./api.js";
+import type { Vfs, VfsFile } from "./api.js";
 import { ABSENT, ensureEffectsDirectory } from "./names.js";
 import { EFFECTS_DIRECTORY } from "./paths.js";
 
@@ -23,19 +23,21 @@ const ASKED_MS = 2000;
 /** Writes and fsyncs this node's own small file on a share. */
 export async function testWrite(vfs: Vfs, node: string, count: number): Promise<void> {
   const path = `${EFFECTS_DIRECTORY}/canary-${node}`;
-  const file = await vfs.open(path, { write: true }).catch(async (error: unknown) => {
+  const opening = vfs.open(path, { write: true }).catch(async (error: unknown) => {
     if (!(error instanceof HoldfastError && ABSENT.has(error.code))) throw error;
     await ensureEffectsDirectory(vfs);
     return vfs.create(path);
   });
+  let file: VfsFile | undefined;
   try {
+    file = await opening;
     await file.write(0, new TextEncoder().encode(`${count}`.padStart(12)));
     await file.sync();
   } catch (error) {
     // A full disk still responds. Writers get the error themselves.
     if (!(error instanceof HoldfastError) || error.code !== ErrorCode.DISK_FULL) throw error;
   } finally {
-    await file.close();
+    await file?.close();
   }
 }
 

@@ -26,6 +26,7 @@ import type {
   VfsSpace,
   VfsStat,
 } from "./api.js";
+import { isCephFs, withinQuotas } from "./ceph-quota.js";
 import { EFFECTS_DIRECTORY, parentOf, RESERVED_PREFIX } from "./paths.js";
 import type { OwnedStat } from "./permissions.js";
 import { type Mount, mountWith } from "./shares/mounts.js";
@@ -79,6 +80,7 @@ export class PosixVfs implements Vfs {
     private readonly snapshots: SnapshotGuard,
     private readonly options: PosixOptions,
     private readonly reader: StatReader,
+    private readonly hasQuotas: boolean,
     private readonly stats = new StatThread(),
     /** How many descriptors each file has. */
     private readonly openInodes = new Map<bigint, number>(),
@@ -108,6 +110,7 @@ export class PosixVfs implements Vfs {
         snapshots,
         options,
         reader,
+        isCephFs(mount),
       );
     } catch (error) {
       await walk.close();
@@ -397,19 +400,21 @@ export class PosixVfs implements Vfs {
     return this.walk.keepReadable(path);
   }
 
-  space(): Promise<VfsSpace> {
-    return this.inDirectory("", "measure the free space", async (directory) => {
+  space(path = ""): Promise<VfsSpace> {
+    return this.inDirectory(this.hasQuotas ? path : "", "measure the free space", async (directory) => {
       const { bsize, blocks, bfree, bavail, files, ffree } = await statfs(directory, { bigint: true });
       const bytes = (count: bigint) => Math.min(Number(count * bsize), Number.MAX_SAFE_INTEGER);
-      // CephFS has no limit, and reports -1.
-      const inodes = (count: bigint) => (count >= 0n && count <= Number.MAX_SAFE_INTEGER ? Number(count) : 0);
-      return {
+      // CephFS has no limit, and reports the inodes in use as their total.
+      const countsInodes =
+        !this.hasQuotas && ffree >= 0n && ffree <= files && files <= Number.MAX_SAFE_INTEGER;
+      const storage = {
         totalBytes: bytes(blocks),
         freeBytes: bytes(bfree),
         availableBytes: bytes(bavail),
-        totalInodes: inodes(files),
-        freeInodes: inodes(ffree),
+        totalInodes: countsInodes ? Number(files) : 0,
+        freeInodes: countsInodes ? Number(ffree) : 0,
       };
+      return this.hasQuotas ? withinQuotas(directory, storage) : storage;
     });
   }
 
@@ -417,9 +422,20 @@ export class PosixVfs implements Vfs {
     const what = placeOf(path);
     this.snapshots.check(path, what);
     const { walk, close } = await this.walk.anchoredAt(path, what);
-    const { guard, setTimes, extended, snapshots, options, reader, stats, openInodes } = this;
+    const { guard, setTimes, extended, snapshots, options, reader, hasQuotas, stats, openInodes } = this;
     return {
-      vfs: new PosixVfs(walk, guard, setTimes, extended, snapshots, options, reader, stats, openInodes),
+      vfs: new PosixVfs(
+        walk,
+        guard,
+        setTimes,
+        extended,
+        snapshots,
+        options,
+        reader,
+        hasQuotas,
+        stats,
+        openInodes,
+      ),
       close,
     };
   }

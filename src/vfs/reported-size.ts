@@ -24,13 +24,13 @@ export class ReportedSize {
     private readonly runtime: Pick<Runtime, "clock" | "scheduler" | "log">,
   ) {}
 
-  async spaceOf(vfs: Vfs): Promise<VfsSpace> {
+  async spaceOf(vfs: Vfs, directory = ""): Promise<VfsSpace> {
     const { clock, scheduler } = this.runtime;
     if (this.counting === null && clock.monotonicMs() >= this.validUntilMs) {
       this.counting = this.count(vfs).finally(() => (this.counting = null));
       await within(scheduler, WAIT_MS, this.counting);
     }
-    const storage = await vfs.space();
+    const storage = await vfs.space(directory);
     const left = Math.max(0, this.sizeBytes - this.usedBytes);
     return {
       ...storage,

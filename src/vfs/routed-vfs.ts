@@ -51,7 +51,7 @@ export function forwardingVfs(
     descriptor: (path) => at(path, "lookup", readDescriptor),
     adopt: (path, from) => between(from, path, (vfs, a, b) => vfs.adopt(b, a)),
     copy: (from, to, fileId) => between(from, to, (vfs, a, b) => vfs.copy(a, b, fileId)),
-    space: () => at("", "lookup", (vfs) => vfs.space()),
+    space: (path = "") => at(path, "lookup", (vfs, stored) => vfs.space(stored)),
   };
 }
 

@@ -93,7 +93,8 @@ const UNSUPPORTED: readonly (readonly [RegExp, string])[] = [
 /** Why an option of exports(5) cannot be honoured; empty if it can. */
 export function optionProblem(option: string): string {
   const isSwitch = SWITCHES.some((pair) => pair.some((name) => name === option));
-  if (isSwitch || /^anon[ug]id=/.test(option) || (SATISFIED.test(option) && !ROOT_FSID.test(option))) return "";
+  if (isSwitch || /^anon[ug]id=/.test(option) || (SATISFIED.test(option) && !ROOT_FSID.test(option)))
+    return "";
   return UNSUPPORTED.find(([names]) => names.test(option))?.[1] ?? "there is no such option";
 }
 

@@ -22,6 +22,7 @@ describe("the alerts", function () {
   this.timeout(300_000);
   let cluster: TestCluster;
   let disk: TestDisk | undefined;
+  let shareDisk: TestDisk | undefined;
   let prometheus: ChildProcess | undefined;
   let port = 0;
 
@@ -39,6 +40,7 @@ describe("the alerts", function () {
       return undefined;
     });
     if (disk === undefined) return this.skip();
+    shareDisk = await createDisk(cluster.folder, "share", 64);
     const directory = join(cluster.folder, "certs");
     const authority = new Authority(directory);
     authority.create(10);
@@ -81,6 +83,7 @@ scrape_configs: [{ job_name: holdfast, static_configs: [{ targets: ${targets} }]
     await disk?.thaw();
     await cluster?.destroy().catch(() => undefined);
     await disk?.close();
+    await shareDisk?.close();
     await cluster?.destroy();
   });
 
@@ -116,6 +119,7 @@ scrape_configs: [{ job_name: holdfast, static_configs: [{ targets: ${targets} }]
       return true;
     });
 
+    await shareDisk?.fill(1024 * 1024);
     const pause = { forMs: 3_600_000, reason: "test" };
     await askInTurn({ endpoints, timeoutMs: WITHIN_MS }, "PauseTakeovers", pause);
     await fires("HoldfastTakeoversPaused");
@@ -127,7 +131,12 @@ scrape_configs: [{ job_name: holdfast, static_configs: [{ targets: ${targets} }]
       await askInTurn({ endpoints, timeoutMs: WITHIN_MS }, "MoveLeader", { to, reason: "test" });
       return ++moved > 12;
     });
-    await fires("HoldfastUnrest");
+    await fires("HoldfastUnrest", "HoldfastShareFillsUp");
+    await until("status warns of the share", WITHIN_MS, async () => {
+      const { warnings } = await askAny({ endpoints, timeoutMs: WITHIN_MS }, "GetStatus", {});
+      return warnings.some((text) => text.startsWith("share demo is over 95% full. Next: "));
+    });
+    await shareDisk?.unfill();
 
     const directory = join(cluster.folder, "certs");
     const [ca, cert, key] = ["ca.crt", "operator.crt", "operator.key"].map((name) =>

@@ -77,7 +77,11 @@ describe("a share that is not there", function () {
       });
       assert.equal(code, 4);
       const collector = new Collector({ endpoints: cluster.endpoints.split(","), timeoutMs: 60_000 });
-      await until("the console says so", 60_000, async () => (await collector.picture()).headline === "No node serves files.");
+      await until(
+        "the console says so",
+        60_000,
+        async () => (await collector.picture()).headline === "No node serves files.",
+      );
       for (const { name } of cluster.nodes) {
         await cluster.kill(name, "SIGTERM");
         setShare(cluster, name, cluster.share, `, adopt: ${rejection[1]}`);

@@ -17,7 +17,7 @@ describe("the space of a node's shares", () => {
       ["failed", { space: () => Promise.reject(new Error("EIO")) }],
       ["plans", { space: async () => ({ totalBytes: 9, freeBytes: 5, availableBytes: 4 }) }],
     ]);
-    const read = spaceReader(shares, realScheduler);
+    const read = spaceReader(() => shares, realScheduler);
     for (const _ of [1, 2])
       assert.deepEqual(await read(), [{ share: "plans", totalBytes: 9, availableBytes: 4 }]);
     assert.equal(hung, 1);

@@ -146,6 +146,52 @@ describe("CephFS with ceph-fuse's default options", function () {
     });
   });
 
+  it("shows the nearest quota over SMB, and warns of a share that is at its quota", async () => {
+    const [n1] = lab().nodes;
+    const setQuota = (path: string, limit: number) =>
+      n1.host.must([
+        "setfattr",
+        "-n",
+        "ceph.quota.max_bytes",
+        "-v",
+        `${limit}`,
+        `${lab().mountPoint}/${path}`,
+      ]);
+    await at(n1, async (session) => {
+      for (const path of ["home", "home/sub"]) await session.mkdir(`demo:/${path}`);
+    });
+    await setQuota("demo", 500 * MIB);
+    await setQuota("demo/home", 8 * MIB);
+    const smb = await (await TcpSmbClient.connect(n1.address)).ready();
+    const mibAt = async (path: string) => {
+      const { file } = await smb.create(path);
+      // MS-FSCC 2.5.4, FileFsFullSizeInformation.
+      const { body } = await smb.must(
+        SMB2_QUERY_INFO,
+        fixed(41, { u8_2: 2, u8_3: 7, u32_4: 32, b_24: file }),
+      );
+      await must(smb, closeRequest(file));
+      return [8, 16].map((offset) => (Number(body.readBigUInt64LE(offset)) * 4_096) / MIB);
+    };
+    try {
+      assert.deepEqual(await mibAt("home\\sub\\empty"), [8, 8]);
+      assert.equal((await mibAt("beside-home"))[0], 500);
+      await setQuota("demo", 4_096);
+      await until("status warns", WITHIN_MS, async () =>
+        /: share demo is full\. Next: /.test((await lab().cli("status")).stderr),
+      );
+      await until(
+        "the outer quota counts",
+        WITHIN_MS,
+        async () => String(await mibAt("home\\sub\\empty")) === "8,0",
+      );
+    } finally {
+      await setQuota("demo", 0);
+      await smb.must(SMB2_LOGOFF, fixed(4));
+      smb.socket.destroy();
+    }
+  });
+
   it("keeps clients out of Ceph's snapshots", () =>
     at(lab().nodes[0], async (session) => {
       await session.writeFile("demo:/deleted", "secret");

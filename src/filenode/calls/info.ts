@@ -7,7 +7,7 @@ import { Attribute } from "../../wire/attributes.js";
 import type { NodeCore } from "../core.js";
 import { modesIn, permissionsOn } from "../authorize.js";
 import type { Resolved } from "../resolution.js";
-import { resolve, resolveShare } from "../resolve.js";
+import { resolve } from "../resolve.js";
 import { descriptor, fileInfo, observed } from "../files/handles.js";
 import { checkDeletable } from "../../vfs/permissions.js";
 import { modeOf } from "../commit/policy.js";
@@ -125,16 +125,6 @@ async function isDeletePending(core: NodeCore, handle: OpenHandle): Promise<bool
     fileOf: handle.record.id ?? null,
   });
   return deletePending ?? false;
-}
-
-/** The size and free space of a share's storage. */
-export async function spaceCall(core: NodeCore, call: Call, request: v1.ISpaceRequest): Promise<Reply> {
-  core.admit(call.session);
-  const share = request.share ?? "";
-  const vfs = resolveShare(core, core.identityOf(call.session), share, "read");
-  const space = await (core.options.reportedSizes?.get(share)?.spaceOf(vfs) ?? vfs.space());
-  core.admitReply(call.session);
-  return { space };
 }
 
 /** Rejects an invalid time. */

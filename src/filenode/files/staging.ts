@@ -27,7 +27,10 @@ import { StagedFile } from "./staged-file.js";
 
 /** What staging needs of its file node. */
 interface Host {
-  readonly options: { readonly shares: ReadonlyMap<string, Vfs>; readonly untilActive?: (share: string) => Promise<void> };
+  readonly options: {
+    readonly shares: ReadonlyMap<string, Vfs>;
+    readonly untilActive?: (share: string) => Promise<void>;
+  };
   workspacesIn(share: string): KnownWorkspaces;
   writeGateOf(share: string): KernelGate;
   admit(session: OwnedSession): void;

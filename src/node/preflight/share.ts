@@ -92,7 +92,8 @@ async function coherence(
   const caches = mount === null ? "" : mountProblem(mount) || (await glusterCaches(mount));
   if (caches !== "") return [bad, caches];
   const point = mount?.point ?? "";
-  const { timely, late } = watches.get(point) ?? (await watchTwice(vfs, mount !== null && mayCache(mount) ? others : []));
+  const { timely, late } =
+    watches.get(point) ?? (await watchTwice(vfs, mount !== null && mayCache(mount) ? others : []));
   watches.set(point, { timely, late });
   if (late.length > 0)
     return [

@@ -3,7 +3,8 @@ import { isUnspecified, parseAddress } from "../../wire/address.js";
 import type { v1 } from "../../wire/index.js";
 import type { NodeConfig } from "../config.js";
 
-type Monitor = Pick<ShareMonitor, "share" | "path" | "checking" | "unserved" | "doubts"> & Partial<Pick<ShareMonitor, "representative">>;
+type Monitor = Pick<ShareMonitor, "share" | "path" | "checking" | "unserved" | "doubts"> &
+  Partial<Pick<ShareMonitor, "representative">>;
 
 /** The health of each share's storage on this host. `stalls` are the lease keeper's doubts, which begin with "share NAME: ". */
 export function shareStates(monitors: readonly Monitor[], stalls: readonly string[]): v1.IShareState[] {
@@ -16,7 +17,9 @@ export function shareStates(monitors: readonly Monitor[], stalls: readonly strin
     };
     if (checking) return state("checking", []);
     const stallsOf = (name: string) =>
-      stalls.filter((text) => text.startsWith(`share ${name}: `)).map((text) => text.replace(`share ${name}: `, ""));
+      stalls
+        .filter((text) => text.startsWith(`share ${name}: `))
+        .map((text) => text.replace(`share ${name}: `, ""));
     const own = unserved === "" ? stallsOf(share) : [unserved];
     const failures = own.length > 0 ? own : stallsOf(representative);
     if (failures.length > 0) return state("failed", failures);

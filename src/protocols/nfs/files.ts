@@ -148,6 +148,14 @@ export async function statOf(
   return stat ?? {};
 }
 
+export async function spaceOf(compound: Compound, file: ShareFile): Promise<v1.ISpaceReply> {
+  const { fileId } = file;
+  const { share } = file.export;
+  const byPath = (path: string) => compound.call(file, { space: { share, path }, expected: { fileId } });
+  const { space } = await atPath(compound, file, byPath, () => compound.call(file, { space: { share } }));
+  return space ?? {};
+}
+
 /** It is not read again within a compound, unless that changes the file. */
 export async function infoOf(compound: Compound, file: ShareFile): Promise<v1.IFileInfo> {
   return file.info ?? (await statOf(compound, file)).info ?? {};

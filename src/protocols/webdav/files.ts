@@ -157,8 +157,8 @@ export class Files {
     }
   }
 
-  async space(share: string): Promise<v1.ISpaceReply> {
-    return (await this.read({ space: { share } })).space ?? {};
+  async space(share: string, path = ""): Promise<v1.ISpaceReply> {
+    return (await this.read({ space: { share, path } })).space ?? {};
   }
 
   /** Opens a file as most programs do, so that others may go on with it. */

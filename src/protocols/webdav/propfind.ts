@@ -162,7 +162,7 @@ async function response(
     locks,
     space:
       directory && place.share !== "" && question.names.some(needsSpace)
-        ? await files.space(place.share)
+        ? await files.space(place.share, place.path)
         : null,
   };
   const names =

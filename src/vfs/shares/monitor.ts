@@ -3,12 +3,13 @@ import { SharedRuns } from "../../runtime/shared-runs.js";
 import { within } from "../../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
-import type { Vfs } from "../api.js";
+import type { Vfs, VfsSpace } from "../api.js";
 import { isDisconnected } from "../posix-errors.js";
 import { type GateNode, shareGate, ShareRoot } from "../share-gate.js";
 import type { ThreadBudget } from "../thread-budget.js";
 import type { ShareOwnership } from "./share-ownership.js";
 import { agreeOnFileIds, type FileIdRegister } from "./file-ids.js";
+import { freePart } from "./free-space.js";
 import { type Mount, mayCache, mountAdvice, mountProblem } from "./mounts.js";
 import { renewNodeDirectory } from "./node-directory.js";
 import { checkRoot, type FilePermissions } from "./open-root.js";
@@ -64,6 +65,7 @@ export interface ShareMonitorEnv {
 const CURIOUS_MS = 250;
 const POLL_MS = 1_000;
 const REST_MS = 3_000;
+const SPACE_EVERY_MS = 5_000;
 const FIRST_PROBE_MS = 2_000;
 /** A first check that takes longer is reported as a problem. */
 const SLOW_CHECK_MS = 10_000;
@@ -91,6 +93,9 @@ export class ShareMonitor implements GroupMember {
   onRemount: () => void = () => {};
   /** For the operator, as of the last probe. It does not make the node degraded. */
   warning: string | null = null;
+  /** Of the root, as of a recent probe. */
+  space: VfsSpace | null = null;
+  private measuredMs = -Infinity;
   private isServed = false;
   readonly coherence: CoherenceProbe;
   private readonly root: ShareRoot;
@@ -149,9 +154,10 @@ export class ShareMonitor implements GroupMember {
     this.releaseWaiting();
   }
 
-  /** Only a share that is served has a canary, and `check host` looks for the probes in the shares of the file. */
+  /** Only a share that is served has a canary. A full one takes no probe. `check host` looks for the probes in the shares of the file. */
   get rank(): number {
-    return !this.isServed ? 0 : this.env.isInFile ? 2 : 1;
+    if (!this.isServed) return 0;
+    return freePart(this.space) === 0 ? 1 : this.env.isInFile ? 3 : 2;
   }
 
   get isIdle(): boolean {
@@ -377,6 +383,7 @@ export class ShareMonitor implements GroupMember {
   private async keepUp(): Promise<void> {
     if (this.stopped || !this.hasPassed) return;
     const { node, runtime, filePermissions: kind } = this.env;
+    await this.measureSpace();
     this.nodeDirectory = await renewNodeDirectory(this.vfs, this.mount, node, runtime.clock.wallMs());
     if (this.testsMount || !this.isSettled) {
       this.isExchanging = true;
@@ -391,6 +398,14 @@ export class ShareMonitor implements GroupMember {
     this.warning = kind && root ? await checkRoot(this.share, this.path, kind, root.mode) : null;
     if (this.updated !== this.place && (await this.env.updateTree?.(this.vfs, () => this.stopped)))
       this.updated = this.place;
+  }
+
+  private async measureSpace(): Promise<void> {
+    if (this.nowMs - this.measuredMs < SPACE_EVERY_MS) return;
+    this.measuredMs = this.nowMs;
+    const { rank } = this;
+    this.space = await this.vfs.space().catch(() => this.space);
+    if (this.rank !== rank && !this.stopped) this.group.add(this);
   }
 
   private endExchanges(): void {

@@ -85,9 +85,7 @@ export class MountGroup {
 
   private chooseRepresentative(): void {
     const former = this.representative;
-    [this.representative] = [...this.members].sort(
-      (a, b) => b.rank - a.rank || (a.share < b.share ? -1 : 1),
-    );
+    [this.representative] = [...this.members].sort((a, b) => b.rank - a.rank || (a.share < b.share ? -1 : 1));
     if (this.representative !== former) this.representative?.takeTurn();
   }
 }

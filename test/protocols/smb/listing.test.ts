@@ -100,6 +100,23 @@ describe("SMB: listings and free space", () => {
     assert.equal(statAll.calls.flatMap(({ arguments: [, names] }) => names).length, 3);
   });
 
+  it("the size is that of the open directory, or of the open file's", async () => {
+    const world = new SmbWorld();
+    const anna = await client(await world.server());
+    const { vfs } = world.nodes.get("n1") ?? assert.fail();
+    await vfs.makeDirectory("home");
+    const asked: unknown[] = [];
+    vfs.space = async (directory) => ({ totalBytes: asked.push(directory), freeBytes: 0, availableBytes: 0 });
+    const forAttributes = { ...OPEN_DIRECTORY, access: 0x80 };
+    for (const { file } of [
+      await anna.create("HOME", forAttributes),
+      await anna.create("home\\a"),
+      await anna.create("b"),
+    ])
+      await anna.must(SMB2_QUERY_INFO, fixed(41, { u8_2: 2, u8_3: 7, u32_4: 32, b_24: file }));
+    assert.deepEqual(asked, ["home", "home", ""]);
+  });
+
   it("blocks that are reserved for root do not count as free", async () => {
     const world = new SmbWorld();
     const anna = await client(await world.server());

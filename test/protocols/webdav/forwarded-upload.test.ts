@@ -38,7 +38,7 @@ describe("a WebDAV upload that a node forwards", () => {
       const [owner = assert.fail(), other = assert.fail()] = world.nodes;
       writeFileSync(join(world.share, "plan"), "before");
       const headers = { if: `(<${await lock(`${owner.url}/demo/plan`)}>)` };
-      const isStaged = () => [...owner.node.core.sessions.values()].some(({ staged }) => staged);
+      const isStaged = () => [...owner.node.core.sessions.values()].some(({ stagedIn }) => stagedIn !== null);
       const options = { method: "PUT", auth: `anna:${PASSWORD}`, headers, agent: false };
       const upload = request(`${other.url}/demo/plan`, options);
       const ended = once(upload, "response").catch(() => null);

@@ -158,7 +158,7 @@ describe("WebDAV when the storage refuses, fails or hangs", () => {
     );
     await new Promise((resolve) => sent.once("continue", resolve));
     await until("the upload has begun", 10_000, () =>
-      [...node.node.core.sessions.values()].some(({ staged }) => staged),
+      [...node.node.core.sessions.values()].some(({ stagedIn }) => stagedIn !== null),
     );
     node.lease.held = false;
     world.notice(node);

@@ -29,7 +29,11 @@ class Hosts {
   private ids = 0;
 
   constructor(count: number) {
-    this.shares = Array.from({ length: count }, (_, i) => ({ name: `s${i}`, tree: new MemoryShare(), uid: "" }));
+    this.shares = Array.from({ length: count }, (_, i) => ({
+      name: `s${i}`,
+      tree: new MemoryShare(),
+      uid: "",
+    }));
   }
 
   at(key: string) {
@@ -95,7 +99,14 @@ class Hosts {
         acceptIncoherent: false,
         protectionDoubt: async () => this.doubts.get(key) ?? "",
       });
-      const canary = new Canary(runtime, node, share.name, monitor.forProbes, undefined, () => monitor.isIdle);
+      const canary = new Canary(
+        runtime,
+        node,
+        share.name,
+        monitor.forProbes,
+        undefined,
+        () => monitor.isIdle,
+      );
       this.running.set(key, { monitor, canary, vfs: monitor.forClients(new TestLease(1)) });
       await monitor.start();
       canary.start();
@@ -167,7 +178,11 @@ describe("idle shares on one mount", () => {
   it("are checked in turns, which finds another directory and lets sweeps run", async () => {
     const hosts = await settled(4);
     let swept = 0;
-    for (const share of ["s1", "s2", "s3"]) void hosts.at(`n1 ${share}`).monitor.untilActive().then(() => swept++);
+    for (const share of ["s1", "s2", "s3"])
+      void hosts
+        .at(`n1 ${share}`)
+        .monitor.untilActive()
+        .then(() => swept++);
     hosts.otherTrees.set("n2 s3", new MemoryShare());
     await hosts.pass(3_000);
     assert.equal(swept, 1);
@@ -189,7 +204,8 @@ describe("idle shares on one mount", () => {
   it("move to a new mount together, and are not served in between", async () => {
     const hosts = await settled(10);
     const waiting: number[] = [];
-    for (const { monitor } of hosts.running.values()) monitor.onRemount = () => void waiting.push(unserved(hosts).length);
+    for (const { monitor } of hosts.running.values())
+      monitor.onRemount = () => void waiting.push(unserved(hosts).length);
     hosts.mountOf = (key) => (key.startsWith("n1") ? "2" : "1");
     await hosts.pass(3_000);
     assert.deepEqual([waiting.length, waiting[0], unserved(hosts)], [10, 9, []]);

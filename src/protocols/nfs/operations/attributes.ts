@@ -16,7 +16,7 @@ import {
 } from "../attributes.js";
 import type { Compound, Operation } from "../compound.js";
 import { isReadOnly, type NfsFile, PSEUDO_ROOT, type ShareFile } from "../filehandles.js";
-import { atPath, directoryOf, infoOf, sizeAndTimesOf, statOf } from "../files.js";
+import { atPath, directoryOf, infoOf, sizeAndTimesOf, spaceOf, statOf } from "../files.js";
 import { digestOf } from "../ids.js";
 import { NfsError } from "../wire/status.js";
 import { type XdrReader, XdrWriter } from "../wire/xdr.js";
@@ -38,8 +38,7 @@ export async function describe(
   bits: readonly number[],
 ): Promise<Described> {
   if (file === PSEUDO_ROOT) return { file, info: pseudoRootInfo(compound) };
-  const asked = { space: { share: file.export.share } };
-  const space = needsSpace(bits) ? (await compound.call(file, asked)).space : null;
+  const space = needsSpace(bits) ? await spaceOf(compound, file) : null;
   return { file, info: await (isSizeAndTimes(bits) ? sizeAndTimesOf : infoOf)(compound, file), space };
 }
 

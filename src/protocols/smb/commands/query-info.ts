@@ -1,5 +1,6 @@
 import type { v1 } from "../../../wire/index.js";
 import { limits } from "../../../wire/limits.js";
+import { directoryOf } from "../../../wire/paths.js";
 import { CLUSTER_BYTES, type FileInformation, fileInformation, volumeIdOf } from "../file-information.js";
 import type { Open } from "../model.js";
 import { clientNameOf, streamInformation } from "../streams.js";
@@ -170,7 +171,7 @@ function allInformation(queried: Queried): Buffer {
 async function queryFileSystem(request: Request, open: Open, infoClass: number): Promise<Output> {
   const query = fileSystemQueryOf(infoClass);
   if (open.pipe !== null) throw new SmbError(STATUS_INVALID_INFO_CLASS);
-  return query(open.tree.share?.name ?? "", request);
+  return query(open.tree.share?.name ?? "", request, open);
 }
 
 const SECTOR_BYTES = 512;
@@ -182,12 +183,12 @@ const FILE_SYSTEM_ATTRIBUTES =
   FILE_SUPPORTS_SPARSE_FILES |
   FILE_SUPPORTS_HARD_LINKS;
 
-type FileSystemQuery = (share: string, request: Request) => Output | Promise<Output>;
+type FileSystemQuery = (share: string, request: Request, open: Open) => Output | Promise<Output>;
 
 const fileSystemQueryOf = handlersOf<typeof CODES.queryFileSystem, FileSystemQuery>(CODES.queryFileSystem, {
   FileFsVolumeInformation: (share) => ({ data: volumeInformation(share), minLength: 24 }),
-  FileFsSizeInformation: async (share, request) => ({
-    data: FILE_FS_SIZE_INFORMATION.write(await sizesOf(share, request)),
+  FileFsSizeInformation: async (share, request, open) => ({
+    data: FILE_FS_SIZE_INFORMATION.write(await sizesOf(share, request, open)),
   }),
   FileFsDeviceInformation: () => ({
     data: FILE_FS_DEVICE_INFORMATION.write({
@@ -199,8 +200,8 @@ const fileSystemQueryOf = handlersOf<typeof CODES.queryFileSystem, FileSystemQue
   FileFsControlInformation: () => ({
     data: FILE_FS_CONTROL_INFORMATION.write({ DefaultQuotaThreshold: NO_QUOTA, DefaultQuotaLimit: NO_QUOTA }),
   }),
-  FileFsFullSizeInformation: async (share, request) => ({
-    data: FILE_FS_FULL_SIZE_INFORMATION.write(await sizesOf(share, request)),
+  FileFsFullSizeInformation: async (share, request, open) => ({
+    data: FILE_FS_FULL_SIZE_INFORMATION.write(await sizesOf(share, request, open)),
   }),
   FileFsObjectIdInformation: (share) => ({
     data: FILE_FS_OBJECTID_INFORMATION.write({ ObjectId: volumeIdOf(share) }),
@@ -241,8 +242,14 @@ function attributeInformation(request: Request): Buffer {
   return Buffer.concat([head, name]);
 }
 
-async function sizesOf(share: string, request: Request) {
-  const { space } = await request.call({ space: { share } });
+async function sizesOf(share: string, request: Request, open: Open) {
+  // A file that has lost its name gets the figures of the root.
+  const named = await request.info(open).then(
+    ({ path }) => path ?? "",
+    () => "",
+  );
+  const path = open.directory ? named : directoryOf(named);
+  const { space } = await request.call({ space: { share, path } });
   const units = (count: number | null | undefined) => BigInt(Math.floor((count ?? 0) / CLUSTER_BYTES));
   const available = units(space?.availableBytes);
   return {
