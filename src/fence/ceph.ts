@@ -1,3 +1,4 @@
+import { SharedRuns } from "../runtime/shared-runs.js";
 import { setTimeout as sleep } from "node:timers/promises";
 import { callLater } from "../vfs/system-call.js";
 import {
@@ -56,6 +57,8 @@ class CephFence implements StorageFence {
   private readonly locations = new Map<string, Location & Session>();
   /** By client id, for this host's mounts: each share of a mount asks. */
   private readonly reconnects = new Map<string, boolean>();
+  /** By client id. All shares of a mount ask at once, and each lookup starts several programs. */
+  private readonly lookups = new SharedRuns();
 
   constructor(
     private readonly ceph: CephCli,
@@ -81,11 +84,14 @@ class CephFence implements StorageFence {
       throw new Unfenceable(
         `${path} does not report its ceph.client_id: the mount has failed, or its Ceph client is too old`,
       );
-    // `check` reports why this fails. The leader's key may work all the same.
-    await this.client(`${cluster}/${id}`).catch(() => undefined);
+    await this.lookups.run(id, async () => {
+      // `check` reports why this fails. The leader's key may work all the same.
+      await this.client(`${cluster}/${id}`).catch(() => undefined);
+      const found = this.locations.get(id);
+      if (found && !this.reconnects.has(id)) this.reconnects.set(id, await this.ceph.reconnects(found));
+    });
     const session = this.locations.get(id);
     if (session === undefined) return `${cluster}/${id}`;
-    if (!this.reconnects.has(id)) this.reconnects.set(id, await this.ceph.reconnects(session));
     if (this.reconnects.get(id)) throw undoesEviction("client_reconnect_stale");
     return `${cluster}/${id}/${session.fileSystem}/${session.address}`;
   };

@@ -1,3 +1,4 @@
+import { SharedRuns } from "../runtime/shared-runs.js";
 import { setTimeout as sleep } from "node:timers/promises";
 import { glusterLayout, healWarning } from "./gluster-layout.js";
 import { clientsIn, spare, type Volume, volumeIn } from "./gluster-output.js";
@@ -70,6 +71,8 @@ export function glusterFence(
     return [...(await clients()).values()].some((addresses) => addresses.has(ownAddress));
   };
   let seen = false;
+  /** All shares of a mount ask at once. */
+  const lookups = new SharedRuns();
   return {
     kind: "gluster",
     async identify(path, mount) {
@@ -78,7 +81,9 @@ export function glusterFence(
           `${path} is on ${mount?.source ?? "no mount"}, not on GlusterFS volume ${volume}`,
         );
       // To reject an address that the mount does not use would succeed, and stop nothing.
-      seen ||= await isSeen().catch((error: Error) => Promise.reject(new Unfenceable(error.message)));
+      await lookups.run("", async () => {
+        seen ||= await isSeen().catch((error: Error) => Promise.reject(new Unfenceable(error.message)));
+      });
       if (seen) return ownAddress;
       throw new Unfenceable(
         `no brick of ${volume} has a client at ${ownAddress}; set fence.gluster.address to this host's address on the storage network`,

@@ -65,6 +65,8 @@ export class CoherenceProbe {
   private look = 0;
   private life: string;
   private directory = "";
+  /** False while this node only greets: it has written no count that another could have seen. */
+  private isCounting = true;
   private readonly counts = new ProbeCounts();
   /** Kept while those nodes are away: the mount is no better when they come back. */
   private seenLate: string[] = [];
@@ -115,6 +117,7 @@ export class CoherenceProbe {
 
   /** Reads what the others say, then says what was seen of them, and whether this node's mount is `incoherent`. */
   async exchange(vfs: Vfs, names: readonly string[], incoherent = false, asks = true): Promise<void> {
+    this.setCounting(true);
     const saw: Record<string, readonly [string, number]> = {};
     for (const name of this.keepNeighbours(names)) {
       const count = await this.counts.read(vfs, name, this.peers.get(name)?.statement.overwrites ?? false);
@@ -127,6 +130,25 @@ export class CoherenceProbe {
       if (!isNew) saw[name] = [statement.life, count];
     }
     this.judge();
+    await this.say(vfs, { saw, incoherent, asks });
+  }
+
+  /** Shows the others that this node is in this directory, and tests nothing. */
+  async greet(vfs: Vfs, names: readonly string[], incoherent: boolean): Promise<void> {
+    this.setCounting(false);
+    await this.listen(vfs, names);
+    await this.say(vfs, { saw: {}, incoherent, asks: false });
+  }
+
+  private setCounting(isCounting: boolean): void {
+    if (isCounting !== this.isCounting) this.begin();
+    this.isCounting = isCounting;
+  }
+
+  private async say(
+    vfs: Vfs,
+    { saw, incoherent, asks }: Pick<Statement, "saw" | "incoherent" | "asks">,
+  ): Promise<void> {
     if (this.look === PROBES_MAX) this.begin();
     const own = await vfs.stat(EFFECTS_DIRECTORY);
     this.directory = own?.fileId.split("-")[0] ?? "";
@@ -145,11 +167,11 @@ export class CoherenceProbe {
       late,
       timely,
       incoherent,
-      overwrites: true,
+      overwrites: this.isCounting,
       asks,
     };
     const text = Buffer.from(JSON.stringify(statement).padEnd(TEXT_BYTES));
-    await this.counts.write(vfs, this.node, statement.look);
+    if (this.isCounting) await this.counts.write(vfs, this.node, statement.look);
     await closing(await openOwn(vfs, said(this.node)), (file) => file.write(0, text));
     this.look += 1;
   }
@@ -225,7 +247,7 @@ export class CoherenceProbe {
     known.statement = statement;
     const { question } = known;
     if (question === null) {
-      if (this.look > 0) known.question = { mine: this.look, theirs: statement.look };
+      if (this.isCounting && this.look > 0) known.question = { mine: this.look, theirs: statement.look };
     } else if (statement.look >= question.theirs + 2) {
       known.question = null;
       const [life, seen] = statement.saw[this.node] ?? ["", 0];

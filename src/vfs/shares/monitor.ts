@@ -374,6 +374,8 @@ export class ShareMonitor implements GroupMember {
       await this.inLane(`check ${this.share}`, async () => {
         this.rejection = await this.examine();
         if (this.rejection !== "") this.place = "";
+        // Before the first call: an upload has to end in the directory in which it began.
+        else if (this.nodeDirectory === "" && !this.isIdle) await this.renewNodeDirectory();
       });
       this.checkedMs = this.nowMs;
       if (this.hasPassed) this.admission = null;
@@ -382,22 +384,35 @@ export class ShareMonitor implements GroupMember {
 
   private async keepUp(): Promise<void> {
     if (this.stopped || !this.hasPassed) return;
-    const { node, runtime, filePermissions: kind } = this.env;
-    await this.measureSpace();
-    this.nodeDirectory = await renewNodeDirectory(this.vfs, this.mount, node, runtime.clock.wallMs());
-    if (this.testsMount || !this.isSettled) {
-      this.isExchanging = true;
-      const asks = this.representative === this.share;
-      await this.coherence.exchange(this.vfs, this.env.nodes(), this.incoherence() !== "", asks);
-      this.reportFinding();
-    } else {
-      this.endExchanges();
-      await this.coherence.listen(this.vfs, this.env.nodes());
+    // Many new shares agree on their identities sooner if the rest waits.
+    if (this.isSettled || !this.isIdle) {
+      await this.measureSpace();
+      await this.renewNodeDirectory();
     }
+    await this.meetOthers();
+    const kind = this.env.filePermissions;
     const root = kind && (await this.vfs.stat("", { bare: true }));
     this.warning = kind && root ? await checkRoot(this.share, this.path, kind, root.mode) : null;
     if (this.updated !== this.place && (await this.env.updateTree?.(this.vfs, () => this.stopped)))
       this.updated = this.place;
+  }
+
+  private async renewNodeDirectory(): Promise<void> {
+    const { node, runtime } = this.env;
+    this.nodeDirectory = await renewNodeDirectory(this.vfs, this.mount, node, runtime.clock.wallMs());
+  }
+
+  private async meetOthers(): Promise<void> {
+    const { coherence, vfs } = this;
+    const [nodes, incoherent] = [this.env.nodes(), this.incoherence() !== ""];
+    if (this.isSettled && !this.testsMount) {
+      this.endExchanges();
+      return coherence.listen(vfs, nodes);
+    }
+    this.isExchanging = true;
+    if (this.testsMount) await coherence.exchange(vfs, nodes, incoherent, this.representative === this.share);
+    else await coherence.greet(vfs, nodes, incoherent);
+    this.reportFinding();
   }
 
   private async measureSpace(): Promise<void> {
