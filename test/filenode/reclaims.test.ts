@@ -234,12 +234,13 @@ describe("reclaims under a delegation", () => {
     assert.equal(alice.notices.filter(({ handleClosed }) => handleClosed).length, 1);
   });
 
-  it("another session of the client does not get a handle that was acknowledged", async () => {
+  it("another session of the client has to wait for a handle that was acknowledged", async () => {
     await underDelegation();
     const twin = await new TestClient(alice.guid).open(node);
     await twin.refused(ErrorCode.NOT_READY, request(3));
     await pass(DEFER_MS);
-    await twin.refused(ErrorCode.OBJECT_NAME_NOT_FOUND, request(3));
+    assert.equal(inState(3)?.connected, true);
+    await twin.refused(ErrorCode.NOT_READY, request(3));
     await twin.must(request(4));
   });
 
