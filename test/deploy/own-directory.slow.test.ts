@@ -79,12 +79,7 @@ describe("a user's own directory", function () {
     );
     const call = Buffer.alloc(44);
     [0x8000_0028, 7, 0, 2, 100_003, 4].forEach((word, i) => call.writeUInt32BE(word, 4 * i));
-    // The listener may come a moment after readiness.
-    const socket = await until("NFS accepts a connection", WITHIN_MS, async () => {
-      const connecting = createConnection(port, host);
-      await once(connecting, "connect");
-      return connecting;
-    });
+    const socket = createConnection(port, host);
     socket.write(call);
     const [reply] = (await once(socket, "data")) as [Buffer];
     socket.destroy();

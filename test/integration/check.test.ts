@@ -16,8 +16,7 @@ describe("holdfast check failover", function () {
   let cluster: TestCluster;
 
   before(async () => {
-    // Raft aborts a leadership transfer after an election timeout, and a busy machine can stall for the default one.
-    cluster = await TestCluster.start(3, { electionTicks: 100 });
+    cluster = await TestCluster.start();
     await until("all are well", 60_000, async () => (await cluster.cli("status")).code === 0);
   });
   after(() => cluster?.destroy());

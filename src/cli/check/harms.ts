@@ -11,6 +11,7 @@ import type { CliContext } from "../context.js";
 import { pollUntil } from "./wait.js";
 
 const REASON = "holdfast check failover";
+const LEADER_MOVES_MAX = 5;
 
 /** Longest wait for the cluster to say that the harm is over. */
 const OVER_WITHIN_MS = 30_000;
@@ -30,10 +31,22 @@ export const moveLeadership = (context: CliContext): Harm => ({
   name: "leader move",
   how: "planned",
   kills: false,
-  async run() {
-    await askInTurn(context, "MoveLeader", { to: "", reason: REASON });
-  },
+  run: () => moveLeader(context, ""),
 });
+
+/** Raft aborts a transfer after one election timeout, which a busy cluster can miss. */
+async function moveLeader(context: CliContext, to: string): Promise<void> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return void (await askInTurn(context, "MoveLeader", { to, reason: REASON }));
+    } catch (error) {
+      const { code } = HoldfastError.from(error);
+      if (code === ErrorCode.NO_CHANGE) return;
+      const mayPass = code === ErrorCode.PRECONDITION_FAILED || code === ErrorCode.OUTCOME_UNKNOWN;
+      if (!mayPass || attempt === LEADER_MOVES_MAX) throw error;
+    }
+  }
+}
 
 /** A planned transfer of the session to another node. */
 export const moveSession = (context: CliContext): Harm => ({
@@ -95,7 +108,7 @@ export const killBoth = (context: CliContext, data: string): Harm => ({
   kills: true,
   async run(session) {
     const to = session.owner;
-    if ((await leaderName(context)) !== to) await askInTurn(context, "MoveLeader", { to, reason: REASON });
+    if ((await leaderName(context)) !== to) await moveLeader(context, to);
     await endOwner(data, session, "SIGKILL");
   },
 });
