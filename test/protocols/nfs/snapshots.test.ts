@@ -32,7 +32,7 @@ describe("snapshots over NFS", () => {
   const mount = (host: string) =>
     new NfsTalker(async () => {
       const wire = world.connect();
-      return { ...wire, call: wire.send };
+      return { ...wire, call: (record) => wire.send(record) };
     }, host).mount();
 
   async function start(version?: number): Promise<void> {
