@@ -83,19 +83,18 @@ describe("NFS beside handles with SMB's rules that share deletion", () => {
     it(`a delete that comes during ${name} takes its own file, and no other`, async () => {
       const { handle = null } = await other.openFile("d/f", DELETING);
       let deleted: Promise<unknown> | undefined;
+      let waiting: string[] = [];
       at.world.storageFaults = async (call) => {
         if (call !== "rename" || deleted !== undefined) return;
         deleted = change({ setInfo: { handle, deleteOnClose: true } }).then(() =>
           change({ close: { handle } }),
         );
         for (let turns = 0; turns < 10; turns++) await quiet();
-        assert.deepEqual(
-          [...at.world.coordinator.state.pending()].map(({ path }) => path),
-          ["d/f"],
-        );
+        waiting = [...at.world.coordinator.state.pending()].map(({ path }) => path);
       };
       assert.equal(await run(), "OK");
-      await (deleted ?? assert.fail("nothing was renamed"));
+      assert.deepEqual(waiting, ["d/f"]);
+      await deleted;
       assert.deepEqual([await at.a.list(d), await hiddenNames()], [namesAfterDelete, []]);
     });
 
@@ -118,6 +117,7 @@ describe("NFS beside handles with SMB's rules that share deletion", () => {
   it("a handle that ends with its node takes the replaced file along", async () => {
     await other.openFile("d/f", { ...READING, kind: v1.HandleKind.PLAIN });
     assert.equal(await replace(), "OK");
+    assert.equal((await hiddenNames()).length, 1);
     at.world.kill(at.world.nodeOf("n2"));
     await quiet();
     assert.deepEqual([await at.a.list(d), await hiddenNames()], [["f"], []]);
