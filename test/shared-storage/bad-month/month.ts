@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { connect, type Session } from "../../../src/client/index.js";
 import { Writer as KernelWriter } from "../../kernel/writer.js";
 import { CLIENT_VIRTUAL_IPS, NFS_PORT, PORTS, VIRTUAL_IP } from "../../lab/addresses.js";
 import { must, shell } from "../../lab/bare-hosts.js";
@@ -34,6 +35,7 @@ const seconds = (ms: number) => `${(ms / 1_000).toFixed(1)} s`;
 export class Month {
   private readonly writers: Writer[] = [];
   private readonly kernelWriters: KernelWriter[] = [];
+  private rival: Session | undefined;
   private readonly late: string[] = [];
 
   constructor(private readonly site: Deployment) {}
@@ -65,7 +67,13 @@ export class Month {
       new KernelWriter(guest, "/mnt", "linux-smb"),
       new KernelWriter(guest, "/nfs", "linux-nfs"),
     );
-    for (const writer of this.kernelWriters) await writer.progress();
+    // Linux keeps its locks to itself as long as no other client has the file open.
+    this.rival = await connect({ nodes: this.site.hosts.map(grpcOf), tls: this.site.tls, deadlineMs: WITHIN_MS });
+    for (const writer of this.kernelWriters) {
+      await writer.progress();
+      await this.rival.open(`demo:/${writer.name}`);
+    }
+    await this.assertLocksStand();
   }
 
   /** After `event`, all nodes must serve in time, and all clients go on with their locks. */
@@ -101,6 +109,7 @@ export class Month {
       writer.end();
     }
     await Promise.all(this.writers.map(({ client }) => client.close()));
+    await this.rival?.close();
     assert.deepEqual(this.late, [], `the cluster was not whole within ${seconds(WHOLE_WITHIN_MS)}`);
   }
 
@@ -134,13 +143,13 @@ export class Month {
     return sinceMs;
   }
 
-  /** Without its lock, a WebDAV client's writes fail, and so do those of Linux over NFS. */
+  /** Without its lock, a WebDAV client's writes fail. */
   private async assertLocksStand(): Promise<void> {
     const { stdout } = await shell(this.site.operator, "holdfast locks -o json");
     const names = [...this.writers.map(({ client }) => client), ...this.kernelWriters].map(
       ({ name }) => name,
     );
-    const lost = names.filter((name) => !["dav/file", "linux-nfs"].includes(name) && !stdout.includes(name));
+    const lost = names.filter((name) => name !== "dav/file" && !stdout.includes(name));
     assert.deepEqual(lost, [], "locks are lost");
   }
 }
