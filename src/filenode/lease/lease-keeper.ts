@@ -137,7 +137,7 @@ export class LeaseKeeper implements NodeLease {
     this.plannedMs = this.env.runtime.clock.monotonicMs();
     this.tick();
     // Registered without heartbeats, it would be given sessions, and be declared down with them.
-    while (!this.stopped && this.unserved !== "") await sleep(this.env.runtime.scheduler, RETRY_MS);
+    while (!this.stopped && this.withheld !== "") await sleep(this.env.runtime.scheduler, RETRY_MS);
     if (!this.stopped) await this.register();
   }
 
