@@ -157,6 +157,29 @@ describe("holdfast install on an imitation of a host that runs Ceph", function (
     );
   });
 
+  it("adds the remount unit to a host that lacks it, warns until fstab has the mount, and turns it off by one setting", () => {
+    const install = `${HOLDFAST} install --remount-unit 2>&1`;
+    const socket = "holdfast-remount.socket";
+    must(
+      `systemctl disable --now ${socket}; rm /etc/systemd/system/holdfast-remount* /etc/holdfast/{mount-point,remount.sh}`,
+    );
+    assert.match(
+      must(install),
+      /systemctl start holdfast-remount.socket\nwarning: .* Add it to \/etc\/fstab/,
+    );
+    assert.equal(
+      must(
+        "cd /etc/holdfast; cat mount-point; stat -c %U:%a mount-point remount.sh /run/holdfast-remount.sock",
+      ),
+      "/srv/holdfast\nroot:644\nroot:644\nholdfast:600\n",
+    );
+    must("echo none /srv/holdfast fuse.ceph ceph.id=n1 0 0 >>/etc/fstab");
+    assert.equal(must(install), "n1: nothing to change\n");
+    const edit = (script: string) => must(`sed -i '${script}' /etc/holdfast/node.yaml; ${install}`);
+    assert.equal(edit("/^fence:/a\\  remount: false"), `systemctl disable --now ${socket}\n`);
+    edit("/remount: false/d");
+  });
+
   it("is undone by uninstall", () => {
     const said = must(`systemctl start holdfast-monitors.socket; ${HOLDFAST} uninstall`);
     assert.match(said, /ceph config rm mon mon_election_timeout/);

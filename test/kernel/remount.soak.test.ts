@@ -32,13 +32,19 @@ describe("a host on CephFS under systemd", function () {
   const sh = async (commands: string) =>
     (await guest.must(bash(commands), { cwd: "/root", timeoutMs: WITHIN_MS })).trim();
   const readyz = async () => (await fetch(`http://${guest.host.address}:7501/readyz?verbose`)).text();
-  const says = (text: RegExp) => until(String(text), WITHIN_MS, async () => text.test(await readyz()), POLL_MS);
+  const says = (text: RegExp) =>
+    until(String(text), WITHIN_MS, async () => text.test(await readyz()), POLL_MS);
   const pid = () => sh("systemctl show --value --property=MainPID holdfast");
 
   /** A client that repeats its request gets it through to the storage. */
   async function serves(content: string): Promise<void> {
     const put = `curl -sSf --cacert /etc/holdfast/tls/ca.crt -u anna:secret -X PUT -d ${content} https://${guest.host.address}/demo/file`;
-    const stored = await until("a PUT succeeds", WITHIN_MS, () => sh(`${put}; cat ${MOUNT}/demo/file`), 3 * POLL_MS);
+    const stored = await until(
+      "a PUT succeeds",
+      WITHIN_MS,
+      () => sh(`${put}; cat ${MOUNT}/demo/file`),
+      3 * POLL_MS,
+    );
     assert.equal(stored, content);
   }
 
@@ -51,7 +57,10 @@ describe("a host on CephFS under systemd", function () {
   }
 
   before(async function () {
-    const why = missing({ storage: "ceph" }, { ...guestPrograms("uml"), systemctl: "systemd", ...DEB_PROGRAMS });
+    const why = missing(
+      { storage: "ceph" },
+      { ...guestPrograms("uml"), systemctl: "systemd", ...DEB_PROGRAMS },
+    );
     if (why !== null) {
       console.log(`      SKIPPED: ${why}`);
       this.skip();

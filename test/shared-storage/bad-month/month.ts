@@ -68,7 +68,11 @@ export class Month {
       new KernelWriter(guest, "/nfs", "linux-nfs"),
     );
     // Linux keeps its locks to itself as long as no other client has the file open.
-    this.rival = await connect({ nodes: this.site.hosts.map(grpcOf), tls: this.site.tls, deadlineMs: WITHIN_MS });
+    this.rival = await connect({
+      nodes: this.site.hosts.map(grpcOf),
+      tls: this.site.tls,
+      deadlineMs: WITHIN_MS,
+    });
     for (const writer of this.kernelWriters) {
       await writer.progress();
       await this.rival.open(`demo:/${writer.name}`);
