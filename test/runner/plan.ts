@@ -68,6 +68,7 @@ const TOLERANT = [
 /** These assert tight times. */
 const ALONE = [
   "shared-storage/partial-faults.slow",
+  "shared-storage/virtual-ips/networks.slow",
   "shared-storage/dead-host.slow",
   "shared-storage/three-pauses.slow",
   "kernel/failover.slow",

@@ -96,7 +96,6 @@ describe("six virtual IPs in the manual's deployment on CephFS", function () {
       victim.freeze();
       return victim.cable("down");
     };
-    // A WebDAV lock stays at its node when its address moves, so it may be at the dead one.
     await measure("dead host", die, { n2: 3, n3: 3 }, all(8_000), { ...UNMOVED, dav: 8_000 });
   });
 
