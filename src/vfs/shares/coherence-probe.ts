@@ -23,8 +23,8 @@ export interface Statement {
   readonly incoherent: boolean;
   /** It also counts by overwriting, as earlier releases do not. */
   readonly overwrites: boolean;
-  /** This node tests its mount in this share, and needs the others to respond here. Earlier releases do so in every share. */
-  readonly asks: boolean;
+  /** This node tests its mount in this share, and needs the others to respond here. Null: an earlier release, which does so in every share. */
+  readonly asks: boolean | null;
 }
 
 /** What this node knows of another one. */
@@ -52,6 +52,8 @@ const LATE_MIN = 2;
 const IN_TIME_MIN = 60;
 /** Responses from one process of another node after which its mount and ours are known well enough. */
 const RESPONSES_WANTED = 10;
+/** A node of an earlier release probes quickly until it has so many. Slow responses would keep it busy for minutes. */
+const EARLIER_RESPONSES_WANTED = 40;
 const PEERS_MAX = 8;
 
 /**
@@ -112,7 +114,7 @@ export class CoherenceProbe {
 
   /** Another node needs this one's responses in this share. */
   get isAsked(): boolean {
-    return this.present().some((name) => this.peers.get(name)?.statement.asks);
+    return this.present().some((name) => this.peers.get(name)?.statement.asks !== false);
   }
 
   /** Reads what the others say, then says what was seen of them, and whether this node's mount is `incoherent`. */
@@ -208,7 +210,11 @@ export class CoherenceProbe {
 
   /** True until enough is known of every node that is present. */
   get curious(): boolean {
-    return this.present().some((name) => (this.peers.get(name)?.responses ?? 0) < RESPONSES_WANTED);
+    return this.present().some((name) => {
+      const peer = this.peers.get(name);
+      const wanted = peer?.statement.asks === null ? EARLIER_RESPONSES_WANTED : RESPONSES_WANTED;
+      return (peer?.responses ?? 0) < wanted;
+    });
   }
 
   private keepNeighbours(names: readonly string[]): string[] {
@@ -298,7 +304,7 @@ function statementOf(text: string): Statement | null {
       births: said.births === true,
       incoherent: said.incoherent === true,
       overwrites: said.overwrites === true,
-      asks: said.asks !== false,
+      asks: typeof said.asks === "boolean" ? said.asks : null,
     };
   } catch {
     return null;
