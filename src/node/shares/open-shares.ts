@@ -176,7 +176,9 @@ export async function startShares(
     );
   if (stopped()) return false;
   await Promise.all(shares.begin().map((monitor) => monitor.start()));
-  for (const { unserved } of shares.all)
+  // One line stands for all shares whose first check still runs.
+  const slow = shares.all.find(({ checking }) => checking);
+  for (const { unserved } of shares.all.filter((monitor) => monitor === slow || !monitor.checking))
     if (unserved !== "")
       process.stderr.write(`holdfast: ${config.name} serves no files for now: ${unserved}\n`);
   return !stopped();
