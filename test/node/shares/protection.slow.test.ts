@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { existsSync, renameSync, rmSync } from "node:fs";
+import { existsSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { closing } from "../../../src/runtime/closing.js";
 import { MIGRATED } from "../../../src/vfs/inode-records.js";
 import { PosixVfs } from "../../../src/vfs/posix-vfs.js";
@@ -76,6 +76,30 @@ describe("a tree that knows how it is protected", () => {
     // The migration follows the marking.
     await until("the owners are migrated", WITHIN_MS, () => existsSync(`${path}/${MIGRATED}`));
     assert.deepEqual([await marks(path), await isServed("open")], ["", true]);
+  });
+
+  it("is withheld from the first call after a restore, although nothing probes it while it is idle", async () => {
+    const homes = Array.from({ length: 8 }, (_, i) => ({
+      name: `home${i}`,
+      path: node.mkdir(`home${i}`),
+      modes: true,
+    }));
+    await node.start([{ name: "first", path: node.mkdir("first") }, ...homes]);
+    for (const { path } of homes) {
+      await marked(path);
+      const hasIdentity = () => readdirSync(`${path}/.holdfast`).some((name) => name.startsWith("share-"));
+      await until(`${path} has its identity, and may rest`, WITHIN_MS, hasIdentity);
+    }
+    for (const { path } of homes) {
+      const mark = `${path}/.holdfast/protected-by-modes`;
+      writeFileSync(`${mark}.copy`, "");
+      renameSync(`${mark}.copy`, mark);
+    }
+    const responses = await Promise.all(homes.map(({ name }) => isServed(name)));
+    // The sweep after the start keeps the share whose turn it is awake, and perhaps the one before.
+    assert.ok(responses.filter(Boolean).length <= 2, String(responses));
+    for (const { name } of homes) await withheld(name, "lost their extended attributes");
+    await served("first");
   });
 
   it("is marked and migrated when it is served, and withheld once a copy has dropped its attributes", async () => {
