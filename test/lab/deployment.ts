@@ -143,13 +143,12 @@ export class Deployment {
     await until("step 4", WITHIN_MS, () => must(this.operator, step("4."), `${PASSWORD}\n`));
   }
 
-  /** Steps 1 to 4. `edits` are paths in cluster.yaml, with their values. `files` are copied beside it. */
-  async setUp(edits: Readonly<Record<string, unknown>> = {}, files: readonly string[] = []): Promise<void> {
+  /** Steps 1 to 4. `edits` are paths in cluster.yaml, with their values. */
+  async setUp(edits: Readonly<Record<string, unknown>> = {}): Promise<void> {
     const isCeph = this.options.storage === "ceph";
     if (!isCeph) await this.joinGlusterPool();
     await Promise.all(this.hosts.map((host) => (isCeph ? this.mountCeph(host) : this.mountGluster(host))));
     await this.init();
-    for (const file of files) await must(this.operator, `cp ${file} holdfast-cluster`);
     if (Object.keys(edits).length > 0) await this.edit(edits);
     await this.install();
   }

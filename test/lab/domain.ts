@@ -30,13 +30,10 @@ const KRB5_SETTINGS = [
   ...["forwardable = true", "proxiable = true", "rdns = false"],
 ];
 
-/** Gives a host Samba directories of its own, and an /etc unless it has one. Arguments: its directory, the hosts file. */
+/** Gives a host an /etc and Samba directories of its own. Arguments: its directory, the hosts file. */
 const ISOLATE = `set -e
-mkdir /run/samba
-if [ ! /etc -ef /run/etc ]; then
-  mkdir /run/etc /run/etc-work
-  mount -t overlay overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/etc-work /etc
-fi
+mkdir /run/samba /run/etc /run/etc-work
+mount -t overlay overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/etc-work /etc
 for path in /var/lib/samba /var/cache/samba /var/log/samba /var/cache/ldconfig; do mkdir -p "$path" "$1$path"; mount --bind "$1$path" "$path"; done
 mkdir -p /var/lib/samba/private /etc/holdfast
 install -d -m 750 -g winbindd_priv /var/lib/samba/winbindd_privileged
@@ -91,7 +88,7 @@ else:
     print(context.session_key().hex(), flush=True)
 `;
 
-/** The hosts of a lab or of a deployment. */
+/** What a domain needs of a lab. */
 export interface DomainSite {
   readonly network: Network;
   readonly directory: string;
