@@ -17,14 +17,20 @@ async function submit(page: Page, name: string, look?: Look): Promise<void> {
   if (await dialog.isVisible()) await dialog.getByRole("button", { name: "Close" }).click();
 }
 
-/** Its directory must not exist yet. */
+/** The console creates the directory, unless it `exists`. */
 export async function addHomeShare(
   page: Page,
   {
     name,
     network,
     snapshots,
-  }: { readonly name: string; readonly network: string; readonly snapshots: string },
+    exists = false,
+  }: {
+    readonly name: string;
+    readonly network: string;
+    readonly snapshots: string;
+    readonly exists?: boolean;
+  },
   look?: Look,
 ): Promise<void> {
   await page.getByRole("navigation").getByRole("link", { name: "Shares" }).click();
@@ -35,6 +41,9 @@ export async function addHomeShare(
   await exports.getByRole("combobox").first().selectOption({ label: "Each user by uid" });
   await exports.getByRole("textbox", { name: "Network" }).fill(network);
   await page.getByLabel("POSIX modes").check();
+  if (exists)
+    for (const [label, value] of Object.entries({ Owner: "root", Group: "root", Mode: "0755" }))
+      await field(page, label).fill(value);
   await field(page, /^Mode of new files/).fill("0600");
   await field(page, /^Snapshots/).fill(snapshots);
   await submit(page, "Add", look);

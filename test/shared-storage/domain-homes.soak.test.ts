@@ -140,6 +140,7 @@ describe("the guides' home share for users of a domain, on CephFS", function () 
   });
 
   it("is added in the browser", async () => {
+    await operator(shareStep("A home share").replace(/home\n[^]*/, "people"));
     const { chromium } = await import("playwright-core");
     const browser = await chromium.launch({
       executablePath: process.env["CHROMIUM"] ?? "/usr/bin/chromium",
@@ -153,7 +154,7 @@ describe("the guides' home share for users of a domain, on CephFS", function () 
       await page.goto(`http://${ADDRESSES.n1}:7801/`);
       await addHomeShare(
         page,
-        { name: "people", network: "10.77.0.0/24", snapshots: ".snap" },
+        { name: "people", network: "10.77.0.0/24", snapshots: ".snap", exists: true },
         picture("share"),
       );
       for (const name of ["anna", "ben"])
@@ -187,6 +188,7 @@ describe("the guides' home share for users of a domain, on CephFS", function () 
   });
 
   it("stays so through a failover while the controller is stopped, and then without winbind", async () => {
+    // From here on, each smbclient first waits 20 s for the controller's DNS.
     await domain.stop();
     await (await until("one host has the virtual IP", WITHIN_MS, () => lab().virtualIpOwner())).kill();
     await until("another host serves", 2 * WITHIN_MS, async () => {
