@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import type { BugName } from "../mutants/all.js";
 import { planted } from "../mutants/planted.js";
+import { describeInSoak } from "../soak.js";
 import { KeySet } from "./key-set.js";
 import { SCOPES } from "./scopes.js";
 import type * as Search from "./search.js";
@@ -78,7 +79,8 @@ function byText(x: string, y: string): number {
   return x < y ? -1 : 1;
 }
 
-describe("explore: planted bugs are found", () => {
+// In CI the simulator hunts the planted bugs of the core.
+describeInSoak("explore: planted bugs are found", () => {
   const bugs: [BugName, string][] = [
     ["voteTwice", "elections"],
     ["voteBeforeDurable", "slow disks"],

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { mkdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { itInSoak } from "../soak.js";
 import {
   freeBasePort,
   installNode,
@@ -31,22 +32,26 @@ describe("the oldest and the newest Node", function () {
     if (directory !== undefined) rmSync(directory, { recursive: true, force: true });
   });
 
+  // In CI the newest runs in every test of the Debian package.
   for (const version of VERSIONS)
-    it(`Node ${version}: a cluster starts, and a file survives the death of its owner`, async () => {
-      const home = join(directory, version);
-      mkdirSync(home);
-      const node = await installNode(home, version);
-      assert.match(await succeed(home, node, "--version"), new RegExp(`^v${version}\\b`));
-      const port = await freeBasePort();
-      const up = new Up(home, node, [join(root, "bin/holdfast.js"), "up", "--base-port", String(port)]);
-      try {
-        await up.untilReady();
-        const addresses = [0, 1, 2].map((i) => `127.0.0.1:${port + i}`);
-        const program = join(root, "dist/test/package/failover-program.js");
-        const said = await succeed(home, node, program, join(home, "data"), ...addresses);
-        assert.match(said, /^262144 bytes are the same/);
-      } finally {
-        await up.stop();
-      }
-    });
+    (version === NEWEST_NODE ? itInSoak : it)(
+      `Node ${version}: a cluster starts, and a file survives the death of its owner`,
+      async () => {
+        const home = join(directory, version);
+        mkdirSync(home);
+        const node = await installNode(home, version);
+        assert.match(await succeed(home, node, "--version"), new RegExp(`^v${version}\\b`));
+        const port = await freeBasePort();
+        const up = new Up(home, node, [join(root, "bin/holdfast.js"), "up", "--base-port", String(port)]);
+        try {
+          await up.untilReady();
+          const addresses = [0, 1, 2].map((i) => `127.0.0.1:${port + i}`);
+          const program = join(root, "dist/test/package/failover-program.js");
+          const said = await succeed(home, node, program, join(home, "data"), ...addresses);
+          assert.match(said, /^262144 bytes are the same/);
+        } finally {
+          await up.stop();
+        }
+      },
+    );
 });

@@ -70,7 +70,6 @@ const ALONE = [
   "shared-storage/partial-faults.slow",
   "shared-storage/virtual-ips/networks.slow",
   "shared-storage/dead-host.slow",
-  "shared-storage/three-pauses.slow",
   "kernel/failover.slow",
   "integration/flight-recorder",
 ];
