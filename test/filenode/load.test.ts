@@ -56,6 +56,30 @@ describe("a file node that loads what it owns", () => {
     assert.equal(world.coordinator.state.session(sessionId)?.owner, "n2");
   });
 
+  for (const [name, state, ackRequired] of [
+    ["R", 1, false],
+    ["RH", 3, true],
+  ] as const)
+    it(`sends the break of an ${name} lease that a snapshot has skipped`, async () => {
+      const world = new World();
+      world.init();
+      const { client: coordinator, resync } = deaf(world);
+      const alice = await TestClient.make(1).open(await world.start("n1", { coordinator }));
+      const bob = await TestClient.make(2).open(await world.start("n2"));
+      await alice.openFile("f", { lease: { key: guidOf("lease"), state, version: 2 } });
+      const open = await bob.openFile("f");
+      const breaksAfterSnapshot = async () => {
+        resync();
+        await quiet();
+        return alice.notices.flatMap(({ leaseBreak }) =>
+          leaseBreak ? [leaseBreak.breakTo, leaseBreak.ackRequired] : [],
+        );
+      };
+      assert.deepEqual(await breaksAfterSnapshot(), []);
+      await bob.write(open, 0, "new");
+      assert.deepEqual(await breaksAfterSnapshot(), [0, ackRequired]);
+    });
+
   // Found behind cluster seeds 4 and 436: a lock asked a node that had just registered and did not listen yet.
   it("answers what was asked of it before it listened: a lock, and the end of a file for an append", async () => {
     const world = new World();

@@ -70,6 +70,19 @@ export async function dropClosed(core: NodeCore, session: OwnedSession): Promise
     if (!keys.has(handle.key) && !unrecorded.has(handle) && !isUnrecorded(core, handle))
       dropHandle(core, handle);
   }
+  for (const lease of result.leases ?? []) repeatBreak(session, lease);
+}
+
+/**
+ * Sends a lease's latest break again, since its event may have been lost. A break that needs no acknowledgment has left only a
+ * lease without caching. Both protocols drop a break whose epoch they have seen.
+ */
+function repeatBreak(session: OwnedSession, lease: v1.ILeaseRecord): void {
+  const { clientGuid = null, key = null, state = 0, epoch = 0, version = 0, breaking, stored } = lease;
+  if (breaking ? stored : state) return;
+  const breakTo = breaking ? (lease.breakToRequested ?? 0) : 0;
+  const ackRequired = Boolean(breaking);
+  session.notify({ leaseBreak: { clientGuid, key, current: state, breakTo, epoch, ackRequired, version } });
 }
 
 /** The client has a pending handle whose create was acknowledged early. */
