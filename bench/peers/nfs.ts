@@ -8,13 +8,14 @@ import { mountNfs, nfsClientPrograms, startNfsClient } from "../../test/lab/gues
 import type { Lab } from "../../test/lab/lab.js";
 import { CHECKOUT } from "../../test/lab/network.js";
 import { GuestProgram, PERL } from "./guest-program.js";
+import { EVERYDAY_PROGRAMS, PACK_INPUTS, programTimes } from "./nfs-programs.js";
 import type { NfsServer } from "./nfs-server.js";
 import { ownRates } from "./own-rate.js";
 import { inTurn, type Report, Results } from "../results.js";
 import { onStorage } from "./storage.js";
 import { say, secondsSince } from "./waiting.js";
 
-export const NFS_PROGRAMS = { ...nfsClientPrograms(), ...PERL, git: "git" };
+export const NFS_PROGRAMS = { ...nfsClientPrograms(), ...PERL, ...EVERYDAY_PROGRAMS, git: "git" };
 
 const FILES = 200;
 const AT_ONCE = 8;
@@ -254,7 +255,7 @@ async function compare(
           results.add(row, server.name, value);
     say(`nfs: ${what}`);
   };
-  const [rates, waits] = [new Results(), new Results()];
+  const [rates, times, waits] = [new Results(), new Results(), new Results()];
   await inRounds(rounds, rates, "small", (server, name) => smallFiles(lab, guest, server, name));
   for (let round = 0; round < rounds; round++)
     for (const [i, rate] of ownRates(onStorage(lab, `own-${round}`), FILES).entries())
@@ -262,6 +263,10 @@ async function compare(
   await inRounds(rounds, rates, "parallel", (server, name) => smallFiles(lab, guest, server, name, AT_ONCE));
   await inRounds(rounds, rates, "tree", (server, name) => sourceTree(guest, server, name, files));
   await inRounds(rounds, rates, "large", (server, name) => largeFile(lab, guest, server, name));
+  await script(guests[1], PACK_INPUTS);
+  await inRounds(rounds, times, "programs", (server, name) =>
+    programTimes(guests, `${pointOf(server)}/${name}`),
+  );
   await inRounds(kills, waits, "kills", (server, name) => pauses(lab, guests, server, name));
 
   const [peer, ...ours] = servers;
@@ -277,7 +282,11 @@ async function compare(
         ...ratios,
         rates.median(STORAGE),
       ]),
+      times.table("time, ms", [
+        ...servers.map(({ name }) => times.median(name)),
+        ...ours.map(({ name }) => times.ratio(name, peer.name)),
+      ]),
     ],
-    values: { ...waits.values, ...rates.values },
+    values: { ...waits.values, ...rates.values, ...times.values },
   };
 }

@@ -318,6 +318,7 @@ export const OPEN_FIELDS: Readonly<Record<Exclude<keyof v1.IOpenRequest, `$${str
   closeMyOrphans: "reader",
   handleId: "reader",
   openOwner: "reader",
+  nfsDelegationId: "reader",
   // A WebDAV lock is a blob on a handle that may write.
   blob: "reader",
   // These act only where the open creates, overwrites or writes.
@@ -390,6 +391,7 @@ export const SMB_COMMANDS: Rows = {
 export const NFS_OPERATIONS: Rows = {
   EXCHANGE_ID: "client",
   CREATE_SESSION: "client",
+  BACKCHANNEL_CTL: "client",
   BIND_CONN_TO_SESSION: "client",
   DESTROY_SESSION: "client",
   DESTROY_CLIENTID: "client",
@@ -397,6 +399,7 @@ export const NFS_OPERATIONS: Rows = {
   RECLAIM_COMPLETE: "client",
   TEST_STATEID: "client",
   FREE_STATEID: "client",
+  DELEGRETURN: "client",
   PUTROOTFH: "client",
   PUTPUBFH: "client",
   PUTFH: "client",

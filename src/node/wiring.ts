@@ -116,7 +116,7 @@ export function smbWiring({ name, runtime, replica }: Member, node: FileNode) {
 export function nfsWiring(
   { name, runtime, replica }: Member,
   node: FileNode,
-): Omit<NfsParts, "shares" | "stateMs"> {
+): Omit<NfsParts, "shares" | "stateMs" | "delegates"> {
   return {
     runtime,
     node,
@@ -125,6 +125,8 @@ export function nfsWiring(
     catchesUp: (withinMs) => catchesUp(replica, runtime.clock.monotonicMs() + withinMs),
     isSoleWriter: (use, revision) => replica.state.isSoleWriter(use, revision),
     keepsClientRecords: () => supports(replica.state.cluster(), "clientRecords"),
+    keepsDelegations: () => supports(replica.state.cluster(), "nfsDelegations"),
+    state: () => replica.state,
     isDrained: () => replica.state.node(name)?.draining === true,
   };
 }

@@ -129,6 +129,8 @@ const FEATURES = {
   newFileModes: 12,
   /** Entries revoke a node lease, and clear the revocations that no majority shares. */
   leaseEpochs: 12,
+  /** NFS delegations, and client records that have room for a back channel. */
+  nfsDelegations: 12,
   /** Members report their links and disks to each other. */
   peerReports: 12,
   /** A client reclaims a persistent handle that its former session at the same node still has. */

@@ -1,5 +1,6 @@
 import type { Decoded } from "../wire/decoded.js";
 import { v1 } from "../wire/index.js";
+import type { NfsDelegation } from "../wire/lease-state.js";
 import { limits } from "../wire/limits.js";
 import { directoryOf } from "../wire/paths.js";
 import { sameBytes } from "../wire/same-bytes.js";
@@ -10,6 +11,7 @@ import type { HeldLock } from "./rules/lock-conflict.js";
 import { parentKeyOf } from "./steps/changes.js";
 import { isListingCached } from "./steps/early.js";
 import { type FileIo, lockAgainst, preparingOn } from "./steps/file-locks.js";
+import { nfsDelegationsOf } from "./steps/nfs-delegations.js";
 import { placeNumber, sessionCandidates } from "./steps/placement.js";
 import { testLock } from "./steps/posix-locks.js";
 import { posixResult } from "./steps/posix-opens.js";
@@ -256,6 +258,10 @@ export class View {
 
   lease(clientGuid: Uint8Array, key: Uint8Array): LeaseRecord | undefined {
     return this.store.leases.get(idOf(clientGuid), idOf(key))?.toRecord();
+  }
+
+  nfsDelegationsOf(sessionId: number): Iterable<NfsDelegation> {
+    return nfsDelegationsOf(this.store, sessionId);
   }
 
   *effects(): Iterable<EffectRecord> {

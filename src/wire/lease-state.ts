@@ -22,3 +22,13 @@ export function leaseText(state: number): string {
       ((state & LeaseBit.handle) !== 0 ? "H" : "") || "none"
   );
 }
+
+/** An NFS delegation, as the state shows it to the NFS server. */
+export interface NfsDelegation {
+  readonly handleId: Uint8Array;
+  readonly share: string;
+  readonly fileId: string;
+  readonly isRecalled: boolean;
+  /** At the last entry that was applied. */
+  readonly ageMs: number;
+}

@@ -40,6 +40,8 @@ export const limits = {
   slotsPerPosixSession: 256,
   /** What a POSIX session keeps for its protocol. */
   clientRecordBytesMax: 256,
+  /** The same from cluster version 12 on. */
+  largeClientRecordBytesMax: 4_096,
   /** A stored reply. */
   replyBytesMax: 16 * 1024,
   /** Largest number of a member: it travels as an unsigned 32 bit number, and a larger one would arrive as another's. */
@@ -181,6 +183,21 @@ export const limits = {
   nfsStateMs: 90_000,
   /** NFS: how long a blocking lock waits in the queue. Linux polls after that, and holds up the first locks of its user meanwhile. */
   nfsLockWaitMs: 1_000,
+  /** NFS: blocking locks of a client that have left the queue, and for which it is called back. */
+  nfsLockWaitersMax: 256,
+  /** NFS: delegations of a client, and of the cluster. Beyond them none is granted. */
+  nfsDelegationsPerClientMax: 4_096,
+  nfsDelegationsMax: 65_536,
+  /** NFS: a file is delegated to a client that opens it again within this time. */
+  nfsReopenMs: 20_000,
+  /** NFS: a delegation is recalled at this age, so that a change made directly on the storage shows. */
+  nfsDelegationMs: 45_000,
+  /** NFS: a node does not delegate a file for this long after a conflict. */
+  nfsContendedMs: 30_000,
+  /** NFS: how long a request waits for the return of a delegation, before it gets NFS4ERR_DELAY. */
+  nfsRecallWaitMs: 300,
+  /** NFS: a back channel that leaves a callback unanswered for this long is down. */
+  nfsCallbackMs: 5_000,
   /** NFS: files whose path a node remembers. */
   nfsPathsMax: 200_000,
   /** NFS: entries of a directory that can be listed. */

@@ -303,6 +303,7 @@ describe("each row of the authorization table", function () {
       appInstance: () => [appInstance],
       unrecorded: () => [true],
       openOwner: () => [randomBytes(8)],
+      nfsDelegationId: () => [randomBytes(8)],
       posix: () => [{ mode: 0o777, uid: 0 }],
     };
 

@@ -159,6 +159,7 @@ export function keyMachine(): StateMachine & { readonly applied: number } {
     key: (key) => keys.get(key),
     keysOf: () => keys.values(),
     leases: () => [],
+    nfsDelegationsOf: () => [],
     lease: () => undefined,
     effects: () => [],
     effectsOfSession: () => [],

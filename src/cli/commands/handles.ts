@@ -113,6 +113,8 @@ function handleState(
 }
 
 function leaseCell(lease: Decoded<v1.ILeaseRecord>): string {
+  if (lease.nfsDelegation)
+    return `${leaseText(lease.state)} NFS delegation${lease.breaking ? ", recalled" : ""}`;
   const letters = lease.state === 0 ? "" : leaseText(lease.state);
   return lease.breaking === true ? `${letters} breaking` : letters;
 }

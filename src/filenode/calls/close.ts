@@ -4,11 +4,12 @@ import type { NodeCore } from "../core.js";
 import { perform, performEarly } from "../effects/runs.js";
 import { dropHandle, entryInfo } from "../files/handles.js";
 import { hasEntries, locate, type Located } from "../files/locate.js";
+import { handleClosing } from "../sessions/endings.js";
 import type { OpenHandle, Seen } from "../sessions/sessions.js";
 import { isSole, modeOf } from "../commit/policy.js";
 import { baseName } from "../../vfs/paths.js";
 import { closeLocally, noteWritten } from "../commit/local.js";
-import { type Call, findHandle, needPosix, type Reply, executeToEnd } from "./call.js";
+import { type Call, executeToEnd, findHandle, needFeature, needPosix, type Reply } from "./call.js";
 import { flush } from "./io.js";
 import { recentStat, statOfHandle } from "./open-reply.js";
 
@@ -19,6 +20,7 @@ import { recentStat, statOfHandle } from "./open-reply.js";
 export async function closeCall(core: NodeCore, call: Call, request: v1.ICloseRequest): Promise<Reply> {
   core.admit(call.session);
   if (request.ifOpenSequence) needPosix(call.session, "an open sequence");
+  if (request.revoke || request.freeRevoked) return endNfsDelegation(core, call, request);
   const handle = findHandle(call.session, request.handle);
   if (handle === undefined) return closeOnce(core, call, request, handle);
   handle.closing += 1;
@@ -27,6 +29,19 @@ export async function closeCall(core: NodeCore, call: Call, request: v1.ICloseRe
   } finally {
     handle.closing -= 1;
   }
+}
+
+/** The two steps of a revocation (semantics.md P10). Either may be repeated. */
+async function endNfsDelegation(core: NodeCore, call: Call, request: v1.ICloseRequest): Promise<Reply> {
+  const { session } = call;
+  needPosix(session, "an NFS delegation");
+  needFeature(core, "nfsDelegations", "NFS delegations");
+  const handleId = request.handle?.persistent ?? null;
+  if (request.freeRevoked)
+    await core.execute({ closeHandle: { fence: session.fence(), handleId, freeRevoked: true } });
+  // The close waits while the session is frozen, and so must not count as a call in flight.
+  else void handleClosing(core, { sessionId: session.id, handleId, text: "its client did not return it" });
+  return { close: {} };
 }
 
 /** Without a request id, so that the state cannot reject it: a repeat gets its result from the tombstone. */

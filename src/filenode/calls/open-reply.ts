@@ -123,6 +123,7 @@ export function openReply(
     locks: record.locks ?? [],
     grantedAccess: record.grantedAccess ?? 0,
     mode: record.createOptions ?? 0,
+    ...(open.nfsDelegation ? { nfsDelegation: open.nfsDelegation } : {}),
     ...(record.openSequence ? { openSequence: record.openSequence } : {}),
   };
 }

@@ -94,6 +94,8 @@ export function openCommand(
   handleId: Uint8Array,
   seen: v1.IObservedFile,
 ): v1.IOpenHandle {
+  // Only the NFS server answers recalls. A snapshot is removed without one.
+  const mayDelegate = call.authSys && core.has("nfsDelegations") && !isInSnapshot(path);
   return {
     fence: call.session.fence(),
     request: call.request,
@@ -120,6 +122,7 @@ export function openCommand(
     handleId,
     ...labelsOfNew(core, call, request),
     ...(call.authSys?.isTrusted && core.has("handleUids") && { uid: call.authSys.uid }),
+    ...(mayDelegate && request.nfsDelegationId && { nfsDelegationId: request.nfsDelegationId }),
     ...(request.putsOnly && { putsOnly: true }),
   };
 }

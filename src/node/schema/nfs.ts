@@ -7,6 +7,12 @@ import { address, network, unless } from "./fields.js";
 /** The section `nfs`. */
 export const nfsSchema = z.strictObject({
   listen: address.describe("The NFS listen address. Clients use port 2049 unless they are told another."),
+  delegations: z
+    .boolean()
+    .optional()
+    .describe(
+      "Whether clients get NFS delegations. If unset, they do unless there is an `audit` log, which would miss their local opens.",
+    ),
 });
 
 const account = z.string().max(limits.labelBytesMax).superRefine(unless(accountProblem));

@@ -28,11 +28,13 @@ export class Account {
     principal: string,
     /** The session is not served here any more. */
     private readonly onLost: (reason: string) => void,
+    onRecall: () => void,
   ) {
     this.sessionId = fileSessionIdOf(parts.clusterUid(), clientId, principal);
     this.origin = { address, ingress: { address, encrypted: false } };
     const peer = { principal, ...this.origin, protocol: "nfs", resumesById: true };
     this.channel = parts.node.connect(peer, ({ notice }) => {
+      if (notice?.leaseBreak) onRecall();
       if (notice?.closing || notice?.moveTo) this.lose(notice.closing || "its session has moved");
     });
     this.caller = new Caller(this.channel, parts.runtime, (error) => this.lostBy(error));
@@ -98,9 +100,11 @@ export class Account {
   }
 
   /** The same at every node. Request ids begin again in a session that follows an expired one; its stateids must not. */
-  newHandleId(share: string, { slot, sequence }: v1.IRequestId): Buffer {
-    return this.handleOf(share, keyOf(this.channel.session?.createdMs ?? 0, slot ?? 0, sequence ?? 0))
-      .persistent;
+  newHandleId(share: string, { slot, sequence }: v1.IRequestId, ...kind: string[]): Buffer {
+    return this.handleOf(
+      share,
+      keyOf(this.channel.session?.createdMs ?? 0, slot ?? 0, sequence ?? 0, ...kind),
+    ).persistent;
   }
 
   /** The session stays, with its handles, for the next node. */

@@ -1,10 +1,15 @@
+import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { Account, type Host } from "./account.js";
+import { BackChannel, type CallbackTarget } from "./back-channel.js";
 import { ShownDirectories } from "./change-info.js";
 import type { SessionId } from "./ids.js";
 import { Lease } from "./lease.js";
 import { LockStateids } from "./lock-stateids.js";
+import { LockWaiters } from "./lock-waiters.js";
 import { type Connection, type NfsParts, Unanswered } from "./model.js";
+import { Recalls } from "./recalls.js";
+import { RecentFiles } from "./recent-files.js";
 import { type ChannelLimits, type Session, SessionTable } from "./session-table.js";
 
 /**
@@ -22,6 +27,10 @@ export class NfsClient {
   readonly lease: Lease;
   readonly directories: ShownDirectories;
   readonly lockStateids = new LockStateids();
+  readonly recalls: Recalls;
+  /** The files that it has opened lately, and not created. */
+  readonly opened: RecentFiles;
+  private readonly lockWaiters: LockWaiters;
   private isClosing = false;
   private sessions: SessionTable;
   private recorded: Promise<void> = Promise.resolve();
@@ -34,11 +43,15 @@ export class NfsClient {
     readonly clientId: bigint,
     /** It opens or resumes the sessions. A connection from before it may carry requests that the client has repeated since. */
     private readonly first: Connection,
+    contended: RecentFiles,
     private readonly onDropped: () => void,
   ) {
     this.address = first.address;
     this.directories = new ShownDirectories(parts);
     this.sessions = new SessionTable(clientId, 0);
+    this.recalls = new Recalls(parts, this, this.attached, contended);
+    this.opened = new RecentFiles(parts.runtime.clock, limits.nfsReopenMs);
+    this.lockWaiters = new LockWaiters(parts, this);
     const heldUpMs = () => Math.max(...[...this.connections.keys()].map((each) => each.heldUpMs));
     this.lease = new Lease(parts.runtime, parts.stateMs, heldUpMs, () => this.expire());
   }
@@ -58,6 +71,8 @@ export class NfsClient {
     if (this.accounts.size === 0) return false;
     const records = [...this.attached].map(({ clientRecord }) => clientRecord);
     this.sessions = SessionTable.fromRecords(this.clientId, records);
+    for (const callback of this.sessions.owedCallbacks) this.lockWaiters.add(callback, null);
+    this.recalls.changed(true);
     return true;
   }
 
@@ -103,11 +118,49 @@ export class NfsClient {
     return !this.sessions.isEmpty;
   }
 
-  async createSession(number: number, agreed: ChannelLimits): Promise<Session> {
+  async createSession(
+    number: number,
+    agreed: ChannelLimits,
+    target: CallbackTarget | null,
+  ): Promise<Session> {
     const lanes = this.parts.keepsClientRecords() ? limits.nfsSessionsPerClientMax : 1;
     const session = this.sessions.create(number, agreed, lanes);
+    if (target !== null && this.parts.keepsDelegations())
+      session.backChannel ??= new BackChannel(session.id, target);
     await this.record();
     return session;
+  }
+
+  get canBeCalled(): boolean {
+    return this.sessions.backChannel !== undefined;
+  }
+
+  /** One of its requests is in flight. */
+  get isWaiting(): boolean {
+    return this.lease.isHeld;
+  }
+
+  /** Sends an operation over a back channel. False: the client has not executed it. */
+  async callBack(operation: Buffer): Promise<boolean> {
+    try {
+      return (await this.sessions.backChannel?.call(operation, () => this.recordCallbacks())) ?? false;
+    } catch (thrown) {
+      if (thrown instanceof Unanswered) return false;
+      throw thrown;
+    }
+  }
+
+  /** Sends `callback` once the lock is free. */
+  notifyOf(lock: v1.ILockQuery, callback: Buffer): Promise<void> {
+    this.lockWaiters.add(callback, lock);
+    return this.recordCallbacks();
+  }
+
+  /** Resolves once the log has what the next node needs to call the client. */
+  recordCallbacks(): Promise<void> {
+    this.sessions.owedCallbacks = this.lockWaiters.callbacks;
+    this.sessions.isChanged = true;
+    return this.record();
   }
 
   sessionOf(id: SessionId): Session {
@@ -163,11 +216,14 @@ export class NfsClient {
   private newAccount(principal: string): Account {
     if (this.isDropped) throw new Unanswered("the client's session has left");
     const { clientId, address, parts } = this;
-    const account = new Account(parts, { clientId, address }, principal, (reason) => {
+    const onLost = (reason: string) => {
       const fields = { address, client: this.host?.name, reason };
       parts.runtime.log.info(fields, this.isClosing ? "NFS client has gone" : "NFS client has to come back");
       this.drop();
-    });
+    };
+    const account = new Account(parts, { clientId, address }, principal, onLost, () =>
+      this.recalls.changed(true),
+    );
     this.attached.add(account);
     return account;
   }
@@ -176,6 +232,8 @@ export class NfsClient {
     const account = this.newAccount(principal);
     try {
       await account.open(this.host as Host);
+      // Each account has a copy of the record.
+      if (this.hasSession) this.sessions.isChanged = true;
       return account;
     } catch (thrown) {
       account.release();

@@ -4,6 +4,7 @@ import { sameBytes } from "../../wire/same-bytes.js";
 import type { Host } from "./account.js";
 import { NfsClient } from "./client.js";
 import { type Connection, type NfsParts, Unanswered } from "./model.js";
+import { RecentFiles } from "./recent-files.js";
 import { NfsError } from "./wire/status.js";
 
 /** What an EXCHANGE_ID leaves until its CREATE_SESSION. */
@@ -15,6 +16,8 @@ interface Proposal {
 
 /** The clients that this node serves. An id counts together with its address, which decides the principals. */
 export class Clients {
+  /** The files whose delegations have met a conflict. */
+  readonly contended: RecentFiles;
   private readonly served = new Map<string, NfsClient>();
   /** Those whose sessions are being resumed or opened. */
   private readonly arriving = new Map<string, Promise<unknown>>();
@@ -24,7 +27,9 @@ export class Clients {
   constructor(
     private readonly parts: NfsParts,
     private readonly onDropped: () => void,
-  ) {}
+  ) {
+    this.contended = new RecentFiles(parts.runtime.clock, limits.nfsContendedMs);
+  }
 
   /** It replaces the proposal of the host's former boot. An address that makes too many displaces only its own. */
   propose(connection: Connection, clientId: bigint, host: Host): void {
@@ -110,7 +115,7 @@ export class Clients {
     clientId: bigint,
     attach: (client: NfsClient) => Promise<boolean>,
   ): Promise<NfsClient | null> {
-    const client = new NfsClient(this.parts, clientId, connection, () => {
+    const client = new NfsClient(this.parts, clientId, connection, this.contended, () => {
       this.served.delete(key);
       if (!this.arriving.has(key)) this.onDropped();
     });

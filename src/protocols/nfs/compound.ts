@@ -2,6 +2,7 @@ import type { RejectionLog } from "../../auth/users/rejection-log.js";
 import { sleep } from "../../runtime/wait.js";
 import { HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
+import { limits } from "../../wire/limits.js";
 import { type CallOptions, RETRY_TIMEOUT_MS } from "../caller.js";
 import { type Moment, presentMoment } from "./change-info.js";
 import type { NfsClient } from "./client.js";
@@ -9,7 +10,7 @@ import type { Clients } from "./clients.js";
 import { authSysOn, type Export, type Exports } from "./exports.js";
 import { type NfsFile, PSEUDO_ROOT, type ShareFile } from "./filehandles.js";
 import { mayLackGroups, withAllGroups } from "./groups.js";
-import { KEY_MAX, readStateid, requestIdOf, type Stateid } from "./ids.js";
+import { isDelegation, KEY_MAX, readStateid, requestIdOf, type Stateid } from "./ids.js";
 import type { Listings } from "./listings.js";
 import { type Connection, type NfsParts, Unanswered } from "./model.js";
 import { INSECURE_PORT, type MountFailures } from "./mount-failures.js";
@@ -68,11 +69,16 @@ interface Current {
 }
 
 const IN_FLIGHT_POLL_MS = 20;
+const RECALL_POLL_MS = 10;
 /** What the result of a READ has before its data. */
 const RESULT_HEAD_BYTES = 8;
 const RECORD_MARK_BYTES = 4;
 /** Opcode, status, and the empty bitmap of a SETATTR. */
 const ERROR_RESULT_BYTES = 12;
+
+function isRecalling(thrown: unknown): boolean {
+  return thrown instanceof HoldfastError && thrown.extras.errno === "EWOULDBLOCK";
+}
 
 function namesHandle(body: v1.IFileRequest): boolean {
   return Object.values(body).some((part: { handle?: unknown } | null) => part?.handle);
@@ -131,9 +137,13 @@ export class Compound {
 
   /** Null: the anonymous stateid, or the one that bypasses locks, which is treated alike. */
   readStateid(args: XdrReader): Stateid | null {
-    const stateid = readStateid(args);
+    return this.meaningOf(readStateid(args));
+  }
+
+  meaningOf(stateid: Stateid): Stateid | null {
     const { seqid, open } = stateid;
     if (!this.client.lockStateids.mayExist(stateid)) throw new NfsError("BAD_STATEID");
+    if (isDelegation(stateid) && this.client.recalls.isRevoked(open)) throw new NfsError("DELEG_REVOKED");
     if (open !== 0 && open !== KEY_MAX) return stateid;
     if (open === KEY_MAX || seqid === 0) return null;
     if (seqid !== 1 || this.current?.stateid === undefined) throw new NfsError("BAD_STATEID");
@@ -190,7 +200,17 @@ export class Compound {
     const request = namesHandle(body) ? { ...body, expected: { fileId: file.fileId } } : body;
     const account = await this.client.account(file.export.principal);
     const from = { ...account.origin, authSys: authSysOn(file.export, this.completed ?? this.credential) };
-    return account.call(request, { ...options, from });
+    for (let waitedMs = 0; ; ) {
+      try {
+        return await account.call(request, { ...options, from });
+      } catch (thrown) {
+        // A delegation is usually back long before a client would retry after NFS4ERR_DELAY.
+        if (!isRecalling(thrown) || waitedMs >= limits.nfsRecallWaitMs) throw thrown;
+      }
+      const pauseMs = RECALL_POLL_MS + Math.floor(waitedMs / 2);
+      await sleep(this.server.runtime.scheduler, pauseMs);
+      waitedMs += pauseMs;
+    }
   }
 
   get requestId(): v1.IRequestId {

@@ -1,4 +1,5 @@
 import type { Timer } from "../../runtime/api.js";
+import { within } from "../../runtime/wait.js";
 import { limits } from "../../wire/limits.js";
 import { doneWith } from "../../wire/piece.js";
 import { Compound, type NfsServer, type Request } from "./compound.js";
@@ -7,7 +8,17 @@ import { type Connection, Unanswered } from "./model.js";
 import { processCompound } from "./process.js";
 import { ResponseQueue } from "./responses.js";
 import { MOUNT_PROGRAM, NFS_V4, NFS4_PROGRAM, NFSPROC4_COMPOUND, NFSPROC4_NULL } from "./wire/opcodes.js";
-import { accepted, authError, endRecord, readCall, RPC_VERSION, rpcMismatch } from "./wire/rpc.js";
+import {
+  accepted,
+  authError,
+  beginRecord,
+  CALL,
+  endRecord,
+  isReply,
+  readCall,
+  RPC_VERSION,
+  rpcMismatch,
+} from "./wire/rpc.js";
 import { BadXdr, XdrReader, type XdrWriter } from "./wire/xdr.js";
 import { INSECURE_PORT } from "./mount-failures.js";
 
@@ -32,6 +43,9 @@ export class ServerConnection implements Connection {
   private readonly queue: Buffer[] = [];
   private readonly onEnd: (() => void)[] = [];
   private readonly sessionTimer: Timer;
+  /** The callbacks that wait for a reply, by xid. */
+  private readonly callbacks = new Map<number, (reply: Buffer | null) => void>();
+  private lastXid = 0;
   private requests = 0;
   private bytes = 0;
   private readAgainMs = -Infinity;
@@ -65,7 +79,19 @@ export class ServerConnection implements Connection {
     this.onEnd.push(onEnd);
   }
 
+  async callBack(call: Uint8Array): Promise<Buffer | null> {
+    if (this.isEnded) return null;
+    const xid = (this.lastXid = (this.lastXid % 0xffff_ffff) + 1);
+    const replied = new Promise<Buffer | null>((resolve) => this.callbacks.set(xid, resolve));
+    const record = beginRecord(xid, CALL).fixed(call);
+    void this.responses.track(record.length, this.transport.send(endRecord(record)));
+    const reply = await within(this.server.runtime.scheduler, limits.nfsCallbackMs, replied);
+    this.callbacks.delete(xid);
+    return reply === "late" ? null : reply;
+  }
+
   receive(record: Buffer): void {
+    if (this.lastXid > 0 && isReply(record)) return this.callbacks.get(record.readUInt32BE())?.(record);
     this.queue.push(record);
     this.serve();
   }
@@ -95,6 +121,7 @@ export class ServerConnection implements Connection {
     this.sessionTimer.cancel();
     this.responses.end();
     this.transport.reset();
+    for (const resolve of this.callbacks.values()) resolve(null);
     for (const listener of this.onEnd) listener();
   }
 

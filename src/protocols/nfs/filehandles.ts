@@ -29,7 +29,9 @@ export const PSEUDO_ROOT = "pseudo root";
 export type NfsFile = ShareFile | typeof PSEUDO_ROOT;
 
 /** The share and the file id. With a path or a parent in it, one file would have two, and Linux would cache it twice. */
-export function filehandleOf(file: NfsFile): Buffer {
+export function filehandleOf(
+  file: { readonly export: Pick<Export, "id">; readonly fileId: string } | typeof PSEUDO_ROOT,
+): Buffer {
   if (file === PSEUDO_ROOT) return Buffer.of(FORMAT);
   const bytes = Buffer.allocUnsafe(HEAD + file.fileId.length);
   bytes[0] = FORMAT;

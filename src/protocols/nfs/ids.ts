@@ -94,6 +94,15 @@ export function writeStateid(writer: XdrWriter, { seqid, open, lockOwner }: Stat
 /** Special stateids have zeros or ones in both halves. */
 export const KEY_MAX = 2 ** (8 * KEY_BYTES) - 1;
 
+/** A delegation has a handle of its own. Its stateid has ones in place of a lock owner, and never changes. */
+export function delegationStateidOf(handleId: Uint8Array): Stateid {
+  return { seqid: 1, open: Buffer.from(handleId).readUIntBE(0, KEY_BYTES), lockOwner: KEY_MAX };
+}
+
+export function isDelegation({ lockOwner }: Stateid): boolean {
+  return lockOwner === KEY_MAX;
+}
+
 /** A half of a stateid that is not special. */
 export function keyOf(...parts: readonly (string | number)[]): number {
   return 1 + (digestOf(KEY_BYTES, ...parts).readUIntBE(0, KEY_BYTES) % (KEY_MAX - 1));

@@ -29,6 +29,10 @@ export class Lease {
     };
   }
 
+  get isHeld(): boolean {
+    return this.holds > 0;
+  }
+
   end(): void {
     this.timer.cancel();
   }

@@ -1,5 +1,6 @@
+import { BoundedMap } from "../../runtime/bounded-map.js";
 import { limits } from "../../wire/limits.js";
-import type { Stateid } from "./ids.js";
+import { keyOf, type Stateid } from "./ids.js";
 import { NfsError } from "./wire/status.js";
 
 /**
@@ -10,6 +11,18 @@ export class LockStateids {
   /** By open, then by lock owner. */
   private readonly opens = new Map<number, Map<number, number> | null>();
   private size = 0;
+  /** Of the latest lock owners, for callbacks. */
+  private readonly names = new BoundedMap<number, string>(limits.nfsLockWaitersMax);
+
+  keyOfOwner(name: string): number {
+    const key = keyOf(name);
+    this.names.renew(key, name);
+    return key;
+  }
+
+  nameOfOwner(key: number): string | undefined {
+    return this.names.get(key);
+  }
 
   /** The open was made here. */
   opened(open: number): void {

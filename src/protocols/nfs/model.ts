@@ -1,5 +1,7 @@
 import type { FileNode } from "../../filenode/api.js";
 import type { Runtime } from "../../runtime/api.js";
+import type { v1 } from "../../wire/index.js";
+import type { NfsDelegation } from "../../wire/lease-state.js";
 import type { ResponseQueue } from "./responses.js";
 
 /** What the NFS server needs of its node. */
@@ -18,6 +20,16 @@ export interface NfsParts {
   isSoleWriter(use: { share: string; path: string; sessionId: number }, sinceRevision: number): boolean;
   /** Whether the cluster's version keeps a client's sessions in the log. */
   keepsClientRecords(): boolean;
+  /** Whether it keeps their back channels and delegations too. */
+  keepsDelegations(): boolean;
+  /** This node's copy of the state. It has all that the node has acknowledged. */
+  state(): {
+    nfsDelegationsOf(sessionId: number): Iterable<NfsDelegation>;
+    session(id: number): v1.ISessionRecord | undefined;
+    testLock(query: v1.ILockQuery): v1.ILockRecord | null;
+  };
+  /** False: no delegation is granted here. */
+  readonly delegates: boolean;
   /** How long a silent client keeps its opens and locks. */
   readonly stateMs: number;
   /**
@@ -44,6 +56,8 @@ export interface Connection {
   readonly responses: ResponseQueue;
   /** It carries a session. `onEnd` is called when it ends. */
   bind(onEnd: () => void): void;
+  /** Sends an RPC call, given from its version on. Resolves with the reply, or with null if none has come in time. */
+  callBack(call: Uint8Array): Promise<Buffer | null>;
   /** The client connects again, and repeats what was not answered. */
   reset(): void;
 }

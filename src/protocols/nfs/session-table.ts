@@ -1,5 +1,6 @@
 /** The sessions of one client (RFC 8881, 18.36), and the record in which the log keeps them for the next node. */
 import { limits } from "../../wire/limits.js";
+import { BackChannel } from "./back-channel.js";
 import { FIRST_SESSION, SESSION_NUMBER_MAX, type SessionId } from "./ids.js";
 import { Slot } from "./slots.js";
 import { NfsError } from "./wire/status.js";
@@ -26,6 +27,7 @@ export interface Session {
   readonly id: SessionId;
   readonly limits: ChannelLimits;
   readonly slots: readonly Slot[];
+  backChannel?: BackChannel;
 }
 
 const RECORD_FORMAT = 1;
@@ -33,6 +35,8 @@ const RECORD_FORMAT = 1;
 export class SessionTable {
   /** The log has not been given the latest change. */
   isChanged = false;
+  /** The callbacks that the next node has to send, for `LockWaiters`. The record has as many as fit. */
+  owedCallbacks: readonly Buffer[] = [];
   /** The oldest first. */
   private sessions: Session[] = [];
 
@@ -57,6 +61,12 @@ export class SessionTable {
       const [number, lane, agreed] = [from.u32(), from.u32(), readLimits(from)];
       return sessionOf({ clientId, number, lane, slots: agreed.slots }, agreed, null);
     });
+    if (from.isAtEnd) return table;
+    for (const session of table.sessions)
+      if (from.bool()) session.backChannel = BackChannel.read(session.id, from);
+    const owed: Buffer[] = [];
+    while (!from.isAtEnd) owed.push(from.opaque());
+    table.owedCallbacks = owed;
     return table;
   }
 
@@ -64,7 +74,20 @@ export class SessionTable {
     const to = new XdrWriter().u32(RECORD_FORMAT).u32(this.nextNumber - 1);
     to.u32(this.sessions.length);
     for (const { id, limits } of this.sessions) writeLimits(to.u32(id.number).u32(id.lane), limits);
+    // Below cluster version 12 the record ends here.
+    if (!this.sessions.some(({ backChannel }) => backChannel)) return to.since(0);
+    for (const { backChannel } of this.sessions) {
+      to.bool(backChannel !== undefined);
+      backChannel?.write(to);
+    }
+    for (const callback of this.owedCallbacks)
+      if (to.length + callback.length < limits.largeClientRecordBytesMax) to.opaque(callback);
     return to.since(0);
+  }
+
+  /** Of the newest session that can be called. */
+  get backChannel(): BackChannel | undefined {
+    return this.sessions.findLast(({ backChannel }) => backChannel?.isUp)?.backChannel;
   }
 
   get isEmpty(): boolean {

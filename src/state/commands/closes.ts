@@ -1,5 +1,6 @@
 import type { Decoded } from "../../wire/decoded.js";
 import { ErrorCode } from "../../wire/errors.js";
+import { hex } from "../../wire/format.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { EventKind } from "../events.js";
@@ -32,12 +33,23 @@ const FORCED_MAX = 3 * limits.labelBytesMax;
  */
 export function closeHandleCommand(tx: Tx, command: Decoded<v1.ICloseHandle>): v1.ICommandResult {
   if (command.orphan && tx.has("orphanedHandles")) return closeOrphan(tx, command);
+  if (command.freeRevoked && tx.has("nfsDelegations")) return freeRevoked(tx, command);
   return onHandleOnce(
     tx,
     command,
     () => closeIdentity(command),
     (session, handle) => closeOnce(tx, session, handle, command),
   );
+}
+
+/** A client has learned that its NFS delegation was revoked (semantics.md P10). */
+function freeRevoked(tx: Tx, command: Decoded<v1.ICloseHandle>): v1.ICommandResult {
+  const session = enterSession(tx, command.fence);
+  if (!(session instanceof SessionRow)) return failed(session);
+  const freed = hex(command.handleId);
+  session.r.revokedNfsDelegations = session.r.revokedNfsDelegations.filter((id) => id !== freed);
+  tx.touchSession(session);
+  return { close: {} };
 }
 
 /** A client is back, and its handle of before is in its own way, or may be in another's (semantics.md A9). A resume that was committed first wins. */

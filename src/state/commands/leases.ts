@@ -24,7 +24,7 @@ export function ackLease(tx: Tx, command: Decoded<v1.IAckLease>): v1.ICommandRes
   if (!(session instanceof SessionRow)) return failed(session);
   const client = idOf(command.clientGuid) || session.client;
   const lease = client === session.client ? tx.store.leases.get(client, idOf(command.key)) : undefined;
-  if (lease === undefined)
+  if (lease === undefined || lease.r.nfsDelegation)
     return fail(ErrorCode.OBJECT_NAME_NOT_FOUND, "this client has no lease with this key");
   if (!lease.r.breaking || lease.r.stored)
     return fail(ErrorCode.UNSUCCESSFUL, "the lease is not being broken");

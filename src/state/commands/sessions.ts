@@ -331,7 +331,8 @@ export function setClientRecord(tx: Tx, command: Decoded<v1.ISetClientRecord>): 
     return fail(ErrorCode.NOT_SUPPORTED, "not every member of the cluster knows client records yet");
   const session = enterSession(tx, command.fence);
   if (!(session instanceof SessionRow)) return failed(session);
-  const problem = bytesProblem("client record", command.record, limits.clientRecordBytesMax);
+  const bytesMax = tx.has("nfsDelegations") ? limits.largeClientRecordBytesMax : limits.clientRecordBytesMax;
+  const problem = bytesProblem("client record", command.record, bytesMax);
   if (problem !== null) return problem;
   session.r.clientRecord = new Uint8Array(command.record);
   tx.touchSession(session);

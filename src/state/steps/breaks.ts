@@ -27,7 +27,9 @@ export function breakLeases(
 ): LeaseRow[] {
   if (operation === "write" || operation === "overwrite") denyAwaitedLeases(tx, share, fileId);
   const waiting: LeaseRow[] = [];
-  const isAffected = ({ r }: LeaseTraits) => breakRule(operation, toLeaseState(r.state)) !== null;
+  // An NFS delegation that conflicts has been returned before a call gets here.
+  const isAffected = ({ r }: LeaseTraits) =>
+    !r.nfsDelegation && breakRule(operation, toLeaseState(r.state)) !== null;
   for (const lease of tx.store.leases.ofFile(share, fileId, isAffected)) {
     if (isOwn(lease, actor) && !isSharedOplock(lease)) continue;
     if (breakOne(tx, lease, operation)) waiting.push(lease);

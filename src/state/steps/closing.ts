@@ -1,4 +1,5 @@
 import { ErrorCode } from "../../wire/errors.js";
+import { hex } from "../../wire/format.js";
 import { LeaseBit } from "../../wire/lease-state.js";
 import { limits } from "../../wire/limits.js";
 import { fileOfStream, isRemoved } from "../../wire/paths.js";
@@ -64,12 +65,25 @@ export function closeHandle(
   const wasOpen = handle.isOpen;
   const parentKey = parentKeyOf(tx, handle);
   if (wasOpen && !unmodified && mayHaveWritten(handle)) noteChanged(tx, handle);
+  if (tx.store.leases.of(handle)?.r.nfsDelegation) endNfsDelegation(tx, handle, reason);
   letGo(tx, handle);
   const effect =
     wasOpen && (DELETES[reason] || isKept(tx, handle)) ? deleteEffect(tx, handle, reason, parentKey) : null;
   entomb(tx, handle, effect, reason === "client" ? "" : text);
   report(tx, handle, reason, text);
   return effect;
+}
+
+function endNfsDelegation(tx: Tx, handle: HandleRow, reason: CloseReason): void {
+  const { id, session } = handle;
+  // A rename over another link of the file is found by neither this path nor this file id.
+  if (tx.store.leases.of(handle)?.r.breaking)
+    for (const pending of tx.store.pending.byId.values())
+      if (pending.r.targetPath !== "") tx.woken.add(pending);
+  if (reason !== "forced") return;
+  // Its client makes no call that could fail, so any node has to be able to tell it.
+  session.r.revokedNfsDelegations = [...session.r.revokedNfsDelegations, hex(bytesOf(id))];
+  tx.touchSession(session);
 }
 
 /** Closes a handle ahead of its batch if its close is pending. True: it was. */

@@ -33,6 +33,7 @@ import {
   type Step,
   waitingText,
 } from "./holders.js";
+import { recallNfsForEffect } from "./nfs-delegations.js";
 import { deferDelete, isPendingElsewhere, openStreams } from "./streams.js";
 import { appendMark, changedSince, flushedSince, writeMark } from "./names.js";
 import { mayAddName, noNewEntries } from "./new-names.js";
@@ -100,6 +101,7 @@ export function attemptEffect(tx: Tx, attempt: EffectAttempt): v1.ICommandResult
   const step =
     variantsOfEffect(tx, attempt.command, effect) ??
     recallForEffect(tx, effect) ??
+    recallNfsForEffect(tx, attempt.session, effect) ??
     mayAddName(tx, effect.share ?? "", newNameOf(effect)) ??
     RULES[effect.kind ?? 0](tx, attempt) ??
     removalFirst(tx, effect);

@@ -23,6 +23,7 @@ export function openIdentity(command: Decoded<v1.IOpenHandle>): Uint8Array {
   copy.uid = null;
   copy.early = false;
   copy.sole = false;
+  copy.nfsDelegationId = NONE;
   // What stands under other letters of the name may be another thing at the repeat.
   copy.path = command.askedPath || command.path;
   copy.askedPath = "";

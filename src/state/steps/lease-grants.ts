@@ -27,7 +27,7 @@ export function leaseKeyProblem(
   const lease = tx.store.leases.get(session.client, idOf(command.lease?.key));
   if (lease === undefined) return null;
   const fileId = command.observed?.exists ? command.observed.fileId : "";
-  if (lease.r.share === command.share && lease.r.fileId === fileId) return null;
+  if (lease.r.share === command.share && lease.r.fileId === fileId && !lease.r.nfsDelegation) return null;
   if (isDeletePending(lease)) return null;
   // Its client cannot know that a POSIX session has given the name to another file.
   if (isRemoved(lease.r.path) && tx.has("sharedDeletion")) return null;

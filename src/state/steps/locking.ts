@@ -18,6 +18,7 @@ import { changeInFlight, nodesToDrain } from "./exclusion.js";
 import { announcedLocks, isMandatoryFor, rangesOf } from "./file-locks.js";
 import { waitingText } from "./holders.js";
 import { addLocks, removeLock } from "./lock-rows.js";
+import { holdsNfsDelegation, recallNfsForLock } from "./nfs-delegations.js";
 import { finishPending, park } from "./parking.js";
 import { applyChange, posixChange, posixConflict } from "./posix-locks.js";
 
@@ -120,6 +121,12 @@ export function unlock(tx: Tx, handle: HandleRow, command: Decoded<v1.ILock>): v
 export function attemptLock(tx: Tx, attempt: LockAttempt): v1.ICommandResult {
   const { handle, command } = attempt;
   const elements = command.elements;
+  const recall = recallNfsForLock(
+    tx,
+    handle,
+    elements.some(({ exclusive }) => exclusive),
+  );
+  if (recall !== null) return "refuse" in recall ? recall.refuse : parkLock(tx, attempt, recall.waitFor);
   const waiting = breakLeases(tx, handle.share, handle.fileId, "lock", handle);
   if (waiting.length > 0) return parkLock(tx, attempt, waitingText(waiting));
   const taken: HeldLock[] = [];
@@ -202,6 +209,8 @@ function isLocked(tx: Tx, handle: HandleRow, taken: readonly HeldLock[], wanted:
 function isBehind(tx: Tx, attempt: LockAttempt, wanted: HeldLock): boolean {
   if (tx.store.pending.byId.size === 0) return false;
   const { handle, parked } = attempt;
+  // Its client has had this lock locally since before any waiter came.
+  if (holdsNfsDelegation(tx, handle)) return false;
   return tx.store.pending.ofFile(handle.share, handle.fileId).some((other) => {
     if (parked !== null && other.r.id >= parked.r.id) return false;
     if (idOf(other.r.handleId) === handle.id) return false;

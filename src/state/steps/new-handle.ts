@@ -3,7 +3,7 @@ import { v1 } from "../../wire/index.js";
 import { LeaseBit } from "../../wire/lease-state.js";
 import { limits } from "../../wire/limits.js";
 import { EventKind } from "../events.js";
-import { idOf } from "../ids.js";
+import { type Id, idOf } from "../ids.js";
 import { accessGroups, accessOf } from "../rules/access.js";
 import { HandleRow } from "../tables/handle-row.js";
 import type { SessionRow } from "../tables/sessions.js";
@@ -15,8 +15,8 @@ import { firstLease, grantTo } from "./lease-grants.js";
 import { barrierOf } from "./write-barriers.js";
 
 /** Reserves the handle: its id and guid are taken from now on, a replay finds it. */
-export function newHandle(tx: Tx, session: SessionRow, command: Decoded<v1.IOpenHandle>): HandleRow {
-  const handle = draftHandle(tx, session, command);
+export function newHandle(tx: Tx, session: SessionRow, command: Decoded<v1.IOpenHandle>, id?: Id): HandleRow {
+  const handle = draftHandle(tx, session, command, id);
   handle.volatileId = tx.store.nextHandleNumber();
   tx.store.handles.add(handle);
   tx.touchHandle(handle);
@@ -32,10 +32,15 @@ export function outliveHandle(tx: Tx, { session, timeoutMs }: HandleRow): void {
 }
 
 /** The handle that an open asks for. It is in no table yet, and has no volatile id. */
-export function draftHandle(tx: Tx, session: SessionRow, command: Decoded<v1.IOpenHandle>): HandleRow {
+export function draftHandle(
+  tx: Tx,
+  session: SessionRow,
+  command: Decoded<v1.IOpenHandle>,
+  id = idOf(command.handleId),
+): HandleRow {
   const { store } = tx;
   const share = store.share(command.share);
-  const handle = new HandleRow(idOf(command.handleId), session);
+  const handle = new HandleRow(id, session);
   handle.createGuid = session.r.posix ? "" : idOf(command.createGuid);
   handle.client = session.client;
   handle.principal = session.r.principal;

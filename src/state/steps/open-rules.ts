@@ -30,6 +30,7 @@ import {
 import { disturbsLeases, leaseKeyProblem } from "./lease-grants.js";
 import { changedSince, flushedSince } from "./names.js";
 import { mayAddName } from "./new-names.js";
+import { isNfsDelegation, recallNfsForOpen } from "./nfs-delegations.js";
 import { handleOfOwner, unitedMode } from "./posix-opens.js";
 import { recallForOpen, recallLeaseKey } from "./sole.js";
 import { isPendingElsewhere } from "./streams.js";
@@ -130,7 +131,7 @@ function decide(tx: Tx, attempt: OpenAttempt, reserved: HandleRow | null, outcom
     fileId,
     reserved,
     (holder) => holder !== own && mayObstruct(holder, aspirant),
-  );
+  ).filter((holder) => !isNfsDelegation(tx, holder));
   const away = absentHolders(tx, holders, aspirant);
   if (away !== null) return away;
   const marked = holdersOf(tx, share, path, fileId, reserved, (holder) => holder.deleteSet).some(
@@ -142,7 +143,10 @@ function decide(tx: Tx, attempt: OpenAttempt, reserved: HandleRow | null, outcom
   if (plain !== null) return { refuse: plain };
   const parent = command.observed?.exists ? null : mayAddName(tx, share, path);
   if (parent !== null) return parent;
-  const shares = shareModes(tx, holders, aspirant) ?? streamShareModes(tx, share, path, aspirant);
+  const shares =
+    recallNfsForOpen(tx, session, { share, fileId }, aspirant) ??
+    shareModes(tx, holders, aspirant) ??
+    streamShareModes(tx, share, path, aspirant);
   if (shares !== null) return shares;
   if (!disturbsLeases(tx, aspirant.access)) return null;
   const operation = outcome.kind === "effect" && aspirant.overwrites && fileId !== "" ? "overwrite" : "open";

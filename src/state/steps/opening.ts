@@ -10,6 +10,7 @@ import { allowEarly } from "./early.js";
 import { addEffect } from "./effect-rows.js";
 import { startsCaching } from "./lease-grants.js";
 import { completeOpen, draftHandle, newHandle, promiseOpen } from "./new-handle.js";
+import { withNfsDelegation } from "./nfs-delegations.js";
 import { mayOpen, type OpenAttempt, outcomeOf } from "./open-rules.js";
 import { park } from "./parking.js";
 import { changeMode, handleOfOwner, unitedMode } from "./posix-opens.js";
@@ -35,7 +36,8 @@ export function attemptOpen(tx: Tx, attempt: OpenAttempt): v1.ICommandResult {
     return parkOpen(tx, attempt, reserved, step.waitFor);
   }
   const own = handleOfOwner(tx, session, command);
-  if (own !== undefined) return changeMode(tx, own, unitedMode(own, command));
+  if (own !== undefined)
+    return withNfsDelegation(tx, own, command, changeMode(tx, own, unitedMode(own, command)));
   const closing = raiseBarrierFirst(tx, attempt, reserved, outcome);
   if (closing !== null) return closing;
   const handle = reserved ?? newHandle(tx, session, command);
@@ -46,12 +48,13 @@ export function attemptOpen(tx: Tx, attempt: OpenAttempt): v1.ICommandResult {
   handle.sole = !replaces && mayBeSole(tx, handle, command);
   if (outcome.kind === "effect") return perform(tx, attempt, handle, outcome);
   const observed = command.observed;
-  return completeOpen(tx, handle, {
+  const opened = completeOpen(tx, handle, {
     fileId: observed?.fileId ?? "",
     action: v1.CreateAction.OPENED,
     directory: observed?.directory ?? false,
     lease: command.lease ?? null,
   });
+  return withNfsDelegation(tx, handle, command, opened);
 }
 
 /** What the handles that it closed have in progress elsewhere ends first; null: nothing can land any more. */

@@ -60,14 +60,14 @@ export class LeaseRow extends Row {
 
 /** What a search among the leases of a file may test. */
 export interface LeaseTraits {
-  readonly r: Pick<LeaseRecord, "state" | "breaking" | "breakToRequired" | "oplock">;
+  readonly r: Pick<LeaseRecord, "state" | "breaking" | "breakToRequired" | "oplock" | "nfsDelegation">;
 }
 
 const GROUPING: Grouping<LeaseRow, LeaseTraits> = {
-  traitsOf: ({ r: { state, breaking, breakToRequired, oplock } }) => ({
-    r: { state, breaking, breakToRequired, oplock },
+  traitsOf: ({ r: { state, breaking, breakToRequired, oplock, nfsDelegation } }) => ({
+    r: { state, breaking, breakToRequired, oplock, nfsDelegation },
   }),
-  keyOf: ({ r }) => `${r.state} ${r.breaking} ${r.breakToRequired} ${r.oplock}`,
+  keyOf: ({ r }) => `${r.state} ${r.breaking} ${r.breakToRequired} ${r.oplock} ${r.nfsDelegation}`,
 };
 
 /** All leases, findable by client and key, by file and by path. */
@@ -76,12 +76,20 @@ export class LeaseTable {
   readonly paths = new PathIndex<LeaseRow>();
   readonly #files = new LargeMap<LeaseRow | LeaseRow[]>();
   readonly traitIndexes = new TraitIndexes(GROUPING);
+  readonly #nfsDelegations = new Map<Id, Set<LeaseRow>>();
+  nfsDelegationCount = 0;
 
   add(row: LeaseRow): void {
     this.byId.set(row.id, row);
     addTo(this.#files, fileKey(row.r.share, row.r.fileId), row);
     this.traitIndexes.add(row.r.share, row.r.fileId, row);
     this.paths.add(row.r.share, row.r.path, row);
+    if (!row.r.nfsDelegation) return;
+    this.#nfsDelegations.set(
+      row.client,
+      (this.#nfsDelegations.get(row.client) ?? new Set<LeaseRow>()).add(row),
+    );
+    this.nfsDelegationCount += 1;
   }
 
   remove(row: LeaseRow): void {
@@ -89,6 +97,13 @@ export class LeaseTable {
     this.traitIndexes.remove(row);
     removeFrom(this.#files, fileKey(row.r.share, row.r.fileId), row);
     this.paths.remove(row.r.share, row.r.path, row);
+    const ofClient = this.#nfsDelegations.get(row.client);
+    if (ofClient?.delete(row)) this.nfsDelegationCount -= 1;
+    if (ofClient?.size === 0) this.#nfsDelegations.delete(row.client);
+  }
+
+  nfsDelegationsOf(client: Id): ReadonlySet<LeaseRow> {
+    return this.#nfsDelegations.get(client) ?? new Set();
   }
 
   repath(row: LeaseRow, path: string): void {

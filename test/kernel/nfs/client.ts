@@ -117,7 +117,12 @@ export class NfsClients {
   /** A third client, which has the clients' files open and another one locked, and will never be heard of again. */
   async vanishingClient(name: string): Promise<void> {
     const talker = await new NfsTalker(() => overTcp(NFS_PORT, VIRTUAL_IP), name).mount();
-    for (const shared of ["records", "records.free"]) await talker.open(shared);
+    for (const shared of ["records", "records.free"])
+      await until(
+        "its delegation is returned",
+        WITHIN_MS,
+        async () => (await talker.statusOn(talker.root, ops.open(shared))) === "OK",
+      );
     const own = await talker.create(name);
     await talker.on(own.fh, ops.lock(own.stateid));
     await talker.disconnect();

@@ -1,18 +1,21 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { CLUSTER_NAME } from "../../lab/addresses.js";
 import type { Guest } from "../../lab/guest/guest.js";
 import { useLab } from "../../lab/mocha.js";
 import type { LabNode } from "../../lab/node.js";
 import { WITHIN_MS } from "../../lab/processes.js";
 import { repeats } from "../../soak.js";
 import { until } from "../../until.js";
-import { script } from "../client.js";
+import { mount, script } from "../client.js";
 import { assertPosixCases, mountedGuest, NFS_PACKAGES, NfsClients } from "./client.js";
+import { delegationCase } from "./delegations.js";
 
 const KILLS = repeats(1, 10);
 /** Nodes that a rolling restart takes. */
 const RESTARTS = repeats(1, 3);
 const KILL_PAUSE_MS = 2_000;
+const CALLBACK_MS = 200;
 const TIMED_MAX = 10;
 
 const EVERYDAY = String.raw`
@@ -148,4 +151,45 @@ describe("programs on NFS mounts of Linux 6.1 notice no failover", function () {
         );
       }
     }));
+
+  describe("with NFS delegations", () => {
+    const POINTS = ["/v4.1", "/v4.2", "/smb"];
+
+    // The cases count the requests of each mount.
+    before(async () => {
+      clients.end();
+      await mount(guest, CLUSTER_NAME, "/smb");
+    });
+
+    it("a repeated open and a lock send no request", () => delegationCase(guest, ["counts", "/v4.1"]));
+
+    for (const [title, words] of [
+      ["the holder sees the changes of other clients, whose opens wait", ["changes", ...POINTS]],
+      ["a blocking lock follows the unlock by", ["waiting_lock", "/v4.1", "/v4.2"]],
+    ] as const)
+      it(`${title} less than ${CALLBACK_MS} ms`, async () => {
+        const times: number[] = [];
+        // Without a callback no run is that fast, and on a busy machine not every run is.
+        while (times.length < TIMED_MAX && Math.min(...times) >= CALLBACK_MS)
+          times.push(Number(await delegationCase(guest, words)));
+        console.log(`      ${times.join(", ")} ms`);
+        assert.ok(Math.min(...times) < CALLBACK_MS);
+      });
+
+    for (const fault of ["kill", "stop"] as const)
+      it(`local locks and a SQLite transaction outlive a ${fault} during a recall`, async () => {
+        const node = await clients.serving();
+        await delegationCase(guest, ["fault_in_recall", ...POINTS], () => node[fault]());
+        node.start();
+        await lab().untilReady();
+      });
+
+    it("an operator sees a delegation, and ends it", () =>
+      delegationCase(guest, ["revoked", "/v4.1", "/v4.2"], async (name) => {
+        const { stdout } = await lab().cli("handles", "-o", "json");
+        const { items } = JSON.parse(stdout) as { items: Record<string, string>[] };
+        const row = items.find(({ path, lease }) => path === name && lease === "R NFS delegation");
+        await must("handles", "close", row?.["handle"] ?? assert.fail(stdout), "--reason", "test");
+      }));
+  });
 });

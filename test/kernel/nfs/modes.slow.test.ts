@@ -17,6 +17,7 @@ import { SERVICE_ID } from "../../service-user.js";
 import { repeats, seedOr } from "../../soak.js";
 import { until } from "../../until.js";
 import { script } from "../client.js";
+import { delegationCase } from "./delegations.js";
 import { type Attempt, overGrpc, overSmb, overWebdav } from "./other-protocols.js";
 
 const PROGRAM = ["python3", "-c", readFileSync(join(CHECKOUT, "test", "kernel", "nfs", "modes.py"), "utf8")];
@@ -91,6 +92,10 @@ describe("a share with modes, beside Linux itself", function () {
     await lab().untilReady();
     for (const share of ["demo", "old"])
       await mountNfs(guest, `${CLUSTER_NAME}:/${share}`, `/holdfast/${share}`);
+  });
+
+  it("a delegated file is opened and locked without a request, by those whom its mode allows", async () => {
+    for (const name of ["counts", "modes"]) await delegationCase(guest, [name, "/holdfast/demo"]);
   });
 
   it(`random calls of four users get the results of a local file system, also through a kill (${SEQUENCES} × ${STEPS})`, async () => {

@@ -32,6 +32,16 @@ export const LEAN_BUGS = {
     breaks: "a write at a node that has not heard of a lease yet never breaks it",
     patches: [["state/steps/opening.js", '!tx.has("leaseBarriers")', "true"]],
   },
+  nfsRecallLost: {
+    rule: "P10",
+    breaks: "the next node does not send the recall of an NFS delegation that began before its client came",
+    patches: [["protocols/nfs/client.js", "this.recalls.changed(true);", ""]],
+  },
+  openPassesNfsDelegation: {
+    rule: "P10",
+    breaks: "an open for writing does not wait for the return of an NFS delegation",
+    patches: [["state/steps/nfs-delegations.js", "!touchesContent(access)", "true"]],
+  },
   appendPassesLock: {
     rule: "F2",
     breaks: "an append in flight changes a file under another client's exclusive lock",

@@ -113,7 +113,7 @@ describe("NFS client ids and their sessions, by RFC 8881", () => {
 
   it("grants only flags that were asked for, and rejects unknown ones", async () => {
     const { a } = at;
-    assert.equal((await a.alone(ops.createSession(a.clientId, 2, { flags: 2 })))[0].flags, 0);
+    assert.equal((await a.alone(ops.createSession(a.clientId, 2, { flags: 6 })))[0].flags, 2);
     assert.equal(await sent(ops.createSession(a.clientId, 3, { flags: 8 })), "INVAL");
     for (const flags of [4, 0x80000000]) assert.equal(await sent(ops.exchangeId("x", 1, flags)), "INVAL");
     assert.equal(await sent(ops.exchangeId("x", 1, 0x00070103)), "OK");

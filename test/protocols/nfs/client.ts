@@ -2,7 +2,14 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "node:net";
 import { NFS_V4, NFS4_PROGRAM, NFSPROC4_COMPOUND } from "../../../src/protocols/nfs/wire/opcodes.js";
-import { AUTH_SYS, beginRecord, CALL, endRecord, recordFramer } from "../../../src/protocols/nfs/wire/rpc.js";
+import {
+  AUTH_SYS,
+  beginRecord,
+  CALL,
+  endRecord,
+  isReply,
+  recordFramer,
+} from "../../../src/protocols/nfs/wire/rpc.js";
 import { Status } from "../../../src/protocols/nfs/wire/status.js";
 import { XdrReader } from "../../../src/protocols/nfs/wire/xdr.js";
 import * as ops from "./operations.js";
@@ -20,9 +27,12 @@ export class Calls {
   private readonly waiting = new Map<number, (reply: Buffer | null) => void>();
   private isEnded = false;
   readonly framer = recordFramer((reply) => {
+    if (!isReply(reply)) return this.onCallback?.(reply);
     this.waiting.get(reply.readUInt32BE())?.(reply);
     this.waiting.delete(reply.readUInt32BE());
   });
+
+  constructor(private readonly onCallback?: (call: Buffer) => void) {}
 
   expect(record: Buffer): Promise<Buffer | null> {
     if (this.isEnded) return Promise.resolve(null);
@@ -142,10 +152,10 @@ export class NfsTalker {
     readonly boot = 1,
   ) {}
 
-  async mount(share = "demo"): Promise<this> {
+  async mount(share = "demo", channel?: ops.Channel): Promise<this> {
     const [{ clientId, sequenceId }] = await this.alone(ops.exchangeId(this.host, this.boot));
     this.clientId = clientId;
-    await this.newSession(sequenceId);
+    await this.newSession(sequenceId, channel);
     [, , this.root] = await this.must(ops.putrootfh, ops.lookup(share), ops.getfh);
     return this;
   }

@@ -111,7 +111,7 @@ export const createSession = (clientId: bigint, sequenceId: number, asked: Chann
       const { requestBytes = 2 ** 21, responseBytes = 2 ** 21, cachedBytes = 8192, operations = 100 } = asked;
       to.u64(clientId)
         .u32(sequenceId)
-        .u32(asked.flags ?? 3);
+        .u32(asked.flags ?? 1);
       for (const slots of [asked.slots ?? 64, 1])
         for (const word of [0, requestBytes, responseBytes, cachedBytes, operations, slots, 0]) to.u32(word);
       to.u32(0).u32(1).u32(0);
@@ -127,7 +127,7 @@ export const sequence = (sessionId: Buffer, slot: number, sequenceId: number, ca
   op(
     "SEQUENCE",
     (to) => to.fixed(sessionId).u32(sequenceId).u32(slot).u32(slot).bool(cachesThis),
-    (from) => void from.fixed(36),
+    (from) => ({ flags: from.fixed(36).readUInt32BE(32) }),
   );
 
 export const bindConnToSession = (sessionId: Buffer, direction: number) =>
@@ -211,12 +211,29 @@ export interface Opening extends Settings {
   readonly openOwner?: string;
   readonly create?: "unchecked" | "guarded";
   readonly reclaim?: boolean;
+  /** The delegation under which the client has opened the current file. */
+  readonly under?: Buffer;
 }
+
+/** Added to `access`, it asks for a delegation at the first open. */
+export const WANT_DELEGATION = 0x300;
+
+function delegation(from: XdrReader): { stateid: Buffer; spaceLimit: number | null } | null {
+  const type = from.u32();
+  if (type === 3 && from.u32() === 1) from.bool();
+  if (type === 0 || type === 3) return null;
+  const [id] = [stateid(from), from.bool()];
+  const spaceLimit = type === 2 && from.u32() === 1 ? size(from) : null;
+  from.fixed(16);
+  return { stateid: id, spaceLimit };
+}
+
+export const delegreturn = (id: Buffer) => op("DELEGRETURN", (to) => to.fixed(id));
 
 /** `name` null: the current file. */
 export const open = (
   name: string | null,
-  { access = BOTH, deny = 0, openOwner = "1", create, reclaim, ...wanted }: Opening = {},
+  { access = BOTH, deny = 0, openOwner = "1", create, reclaim, under, ...wanted }: Opening = {},
 ) =>
   op(
     "OPEN",
@@ -229,12 +246,18 @@ export const open = (
         .bool(create !== undefined);
       if (create !== undefined) settings(to.u32(create === "guarded" ? 1 : 0), wanted);
       if (reclaim) to.u32(1).u32(0);
+      else if (under) to.u32(5).fixed(under);
       else if (name === null) to.u32(4);
       else to.u32(0).string(name);
     },
     (from) => {
-      const [id, info] = [stateid(from), changeInfo(from), from.u32(), readBitmap(from), from.u32()];
-      return { stateid: id, isCreated: info.before !== info.after, changeInfo: info };
+      const [id, info] = [stateid(from), changeInfo(from), from.u32(), readBitmap(from)];
+      return {
+        stateid: id,
+        isCreated: info.before !== info.after,
+        changeInfo: info,
+        delegation: delegation(from),
+      };
     },
   );
 

@@ -15,6 +15,7 @@ import type { ShareFeatures, Vfs } from "../../../src/vfs/api.js";
 import { limits } from "../../../src/wire/limits.js";
 import { quiet, type TestNode, World } from "../../filenode/world.js";
 import { smbServer } from "../smb/world.js";
+import type { Callbacks } from "./callbacks.js";
 import { Calls, NfsTalker, type Wire } from "./client.js";
 
 export const HOST = "192.0.2.1";
@@ -35,6 +36,8 @@ export class NfsWorld extends World {
   clusterUid = "0".repeat(32);
   /** False: as in a cluster of version 10. */
   keepsClientRecords = true;
+  /** Of the nodes that boot from now on. */
+  delegates = true;
   /** The read barrier of all nodes. */
   catchesUp = async () => true;
   /** Whether new connections come from a port below 1024. */
@@ -94,6 +97,10 @@ export class NfsWorld extends World {
       isSoleWriter: (use, revision) => this.coordinator.state.isSoleWriter(use, revision),
       keepsClientRecords: () =>
         this.keepsClientRecords && supports(this.coordinator.state.cluster(), "clientRecords"),
+      keepsDelegations: () =>
+        this.keepsClientRecords && supports(this.coordinator.state.cluster(), "nfsDelegations"),
+      state: () => this.coordinator.state,
+      delegates: this.delegates,
       stateMs: limits.nfsStateMs,
     };
   }
@@ -125,8 +132,15 @@ export class NfsWorld extends World {
   }
 
   /** `read`: resolves when the client reads the response. */
-  connect(address = HOST, name = this.serving, read?: () => Promise<void> | void): WorldWire {
-    const calls = new Calls();
+  connect(
+    address = HOST,
+    name = this.serving,
+    read?: () => Promise<void> | void,
+    callbacks?: Callbacks,
+  ): WorldWire {
+    const calls = new Calls((call) =>
+      callbacks?.serve(call, (reply) => connection.receive(reply.subarray(4))),
+    );
     let end = () => {};
     const ended = new Promise<void>((resolve) => (end = resolve));
     const transport = {
@@ -140,7 +154,7 @@ export class NfsWorld extends World {
         end();
       },
     };
-    const connection = new ServerConnection(
+    const connection: ServerConnection = new ServerConnection(
       this.servers.get(name) as NfsServer,
       transport,
       address,

@@ -188,6 +188,9 @@ export class Office {
       catchesUp: async () => true,
       isSoleWriter: (use, revision) => coordinator.state.isSoleWriter(use, revision),
       keepsClientRecords: () => true,
+      keepsDelegations: () => true,
+      state: () => coordinator.state,
+      delegates: true,
       stateMs: limits.nfsStateMs,
     });
     const calls = new Calls();

@@ -2,8 +2,10 @@ import { connectOver, type Session } from "../../../src/client/index.js";
 import { SmbFile } from "../../../src/testing/cluster-world/smb-file.js";
 import { SimClock, SimProcess } from "../../../src/testing/sim/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
+import { DelegatedFile } from "./delegated-file.js";
 import { Counter, Journal, Notice } from "./files.js";
 import { NfsFile } from "./nfs-file.js";
+import { NfsMount } from "./nfs-mount.js";
 import { type LeanNode, note } from "./node.js";
 import type { LeanWorld } from "./world.js";
 
@@ -59,8 +61,23 @@ export class Clients {
       return { counter: { increment: () => counter.increment(file) } };
     });
     await this.add("NFS", async (process) => {
-      const file = await new NfsFile(world, process, PLACE, prng).open(counter.name);
+      const file = await new NfsFile(new NfsMount(world, process, PLACE, prng)).open(counter.name);
       return { counter: { increment: () => counter.increment(file) } };
+    });
+  }
+
+  /** A further NFS client, whose delegation the first library client recalls in every burst. */
+  async addDelegation(): Promise<void> {
+    const { world, prng } = this;
+    const [session] = this.sessions.values();
+    await this.add("writer of the delegated file", async (process) => {
+      const file = await new DelegatedFile(
+        world,
+        new NfsMount(world, process, PLACE, prng, "holder"),
+        prng,
+      ).start();
+      const steps = { write: () => file.write(session as Session) };
+      return Object.fromEntries(this.files.map(({ name }) => [name, steps]));
     });
   }
 

@@ -68,7 +68,15 @@ export class LeanNode extends ClusterNode {
     const [smb, nfs] = [new SimListener(), new SimListener()];
     const protocols = [
       smbProtocol({ ...smbWiring(role, fileNode), ...smbSettings(role.runtime) }, smb),
-      nfsProtocol({ ...nfsWiring(role, fileNode), shares: () => ["demo"], stateMs: OPTIONS.nfsStateMs }, nfs),
+      nfsProtocol(
+        {
+          ...nfsWiring(role, fileNode),
+          shares: () => ["demo"],
+          stateMs: OPTIONS.nfsStateMs,
+          delegates: true,
+        },
+        nfs,
+      ),
     ];
     lease.onLost(() => protocols.forEach((protocol) => protocol.abandon?.()));
     this.parts.streams.listen(addressOf(this.id), {

@@ -18,6 +18,7 @@ const CALM_US = 3 * SECOND_US;
 
 export const LEAN_SITUATIONS = [
   "NFS client reconnected",
+  "NFS delegation recalled",
   "SMB client has its handle back",
   "append or write met a lock",
   "cache dropped",
@@ -48,6 +49,8 @@ class LeanRun {
     await world.within(BOUND_US, "start", () => this.unwell());
     await this.finish("start", "clients still connect", clients.connect());
     if (this.onlyAppends) return this.oneRound();
+    if (world.sim.seeds.stream("delegations").chance(0.3))
+      await this.finish("start", "the holder of a delegation still connects", clients.addDelegation());
     const replaced = prng.chance(0.2) ? replaceMember(world, prng) : Promise.resolve();
     world.follow(replaced);
     await this.passingFaults(ROUNDS);

@@ -40,7 +40,7 @@ describe("rare cases", () => {
   it("a client record, and the fields that cluster version 11 stores", () => {
     const world = new World({ level: 11 });
     const client = world.client("anna", "n1", { posix: true, clientAddress: "192.0.2.7" });
-    for (const bytes of [8, limits.clientRecordBytesMax + 1])
+    for (const bytes of [8, limits.largeClientRecordBytesMax + 1])
       world.run({ setClientRecord: { fence: world.fence(client), record: new Uint8Array(bytes).fill(1) } });
     world.run({ setMember: { member: { raftId: 4, name: "n3", learner: true, awaitsVote: true } } });
     const numbers = { ids: { uid: 2001, gid: 100 }, groups: [{ name: "wheel", gid: 0 }] };

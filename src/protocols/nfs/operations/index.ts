@@ -2,6 +2,7 @@ import type { Operation } from "../compound.js";
 import type { OpName } from "../wire/opcodes.js";
 import type { Statuses } from "../wire/status.js";
 import { accessOf, getattr, nverify, readlink, setattr, verify } from "./attributes.js";
+import { delegreturn } from "./delegations.js";
 import * as handles from "./filehandles.js";
 import { commit, read, write } from "./io.js";
 import { lock, lockt, locku } from "./locks.js";
@@ -17,6 +18,7 @@ export const OPERATIONS: Readonly<Record<OpName, Operation>> = {
   CLOSE: close,
   COMMIT: commit,
   CREATE: create,
+  DELEGRETURN: delegreturn,
   GETATTR: getattr,
   GETFH: handles.getfh,
   LINK: link,
@@ -42,6 +44,7 @@ export const OPERATIONS: Readonly<Record<OpName, Operation>> = {
   SETATTR: setattr,
   VERIFY: verify,
   WRITE: write,
+  BACKCHANNEL_CTL: sessions.backchannelCtl,
   BIND_CONN_TO_SESSION: sessions.bindConnToSession,
   EXCHANGE_ID: sessions.exchangeId,
   CREATE_SESSION: sessions.createSession,

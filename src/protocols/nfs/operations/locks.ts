@@ -5,10 +5,11 @@ import { fromBigInt, toBigInt, U64_MAX, type v1 } from "../../../wire/index.js";
 import { limits } from "../../../wire/limits.js";
 import type { Cancellation } from "../../caller.js";
 import type { Compound, Operation, Send } from "../compound.js";
-import type { ShareFile } from "../filehandles.js";
-import { bytesOfKey, keyOf, type Stateid, writeStateid } from "../ids.js";
+import { filehandleOf, type ShareFile } from "../filehandles.js";
+import { bytesOfKey, isDelegation, keyOf, type Stateid, writeStateid } from "../ids.js";
+import { CallbackOp } from "../wire/opcodes.js";
 import { hasCode, NfsError } from "../wire/status.js";
-import type { XdrReader, XdrWriter } from "../wire/xdr.js";
+import { type XdrReader, XdrWriter } from "../wire/xdr.js";
 import { readOwner } from "./opens.js";
 import { checkOpenMode, readOwnStateid } from "./stateids.js";
 
@@ -32,7 +33,7 @@ function readRange(args: XdrReader): { offset: number; length: number } {
   return { offset: fromBigInt(offset), length: length === U64_MAX ? 0 : fromBigInt(length) };
 }
 
-/** locker4. The seqids in it are those of NFS 4.0. */
+/** locker4. The seqids in it are those of NFS 4.0. The owner's name comes only with its first lock. */
 function readLocker(compound: Compound, args: XdrReader): Stateid {
   if (!args.bool()) {
     const stateid = readLockStateid(compound, args);
@@ -42,12 +43,13 @@ function readLocker(compound: Compound, args: XdrReader): Stateid {
   args.u32();
   const stateid = readOwnStateid(compound, args);
   args.u32();
-  return { ...stateid, lockOwner: keyOf(readOwner(args)) };
+  if (isDelegation(stateid)) throw new NfsError("BAD_STATEID");
+  return { ...stateid, lockOwner: compound.client.lockStateids.keyOfOwner(readOwner(args)) };
 }
 
 function readLockStateid(compound: Compound, args: XdrReader): Stateid {
   const stateid = readOwnStateid(compound, args);
-  if (stateid.lockOwner === 0) throw new NfsError("BAD_STATEID");
+  if (stateid.lockOwner === 0 || isDelegation(stateid)) throw new NfsError("BAD_STATEID");
   if (compound.sequence?.attempt === "new") compound.client.lockStateids.needCurrent(stateid);
   return stateid;
 }
@@ -77,12 +79,33 @@ export const lock: Operation = async (compound, args, result) => {
   } catch (thrown) {
     if (exclusive) await checkOpenMode(compound, file, posixLock.handle, thrown);
     if (!hasCode(thrown, ErrorCode.LOCK_NOT_GRANTED) && !hasCode(thrown, ErrorCode.CANCELLED)) throw thrown;
+    if (blocks) await notifyLater(compound, file, stateid, wanted);
     // The lock that was in the way may have gone since.
     throw denied((await conflictOf(compound, file, wanted)) ?? { ...range, exclusive });
   }
 };
 
-/** Linux polls a blocking lock at intervals that grow to 30 s. So it waits in the queue first, for a short while. */
+/** Has the client called back when the lock is free. */
+async function notifyLater(
+  { client, sequence }: Compound,
+  file: ShareFile,
+  { lockOwner }: Stateid,
+  lock: v1.IPosixLock,
+): Promise<void> {
+  if (!sequence?.session.backChannel) return;
+  const owner = client.lockStateids.nameOfOwner(lockOwner);
+  // Another node has heard its name. After a denial Linux would wait 30 s for the callback; after this it retries.
+  if (owner === undefined) throw new NfsError("DELAY");
+  const callback = new XdrWriter().u32(CallbackOp.CB_NOTIFY_LOCK).opaque(filehandleOf(file));
+  callback.u64(client.clientId).opaque(Buffer.from(owner, "hex"));
+  const { sessionId } = await client.account(file.export.principal);
+  await client.notifyOf(
+    { sessionId, share: file.export.share, fileId: file.fileId, lock },
+    callback.since(0),
+  );
+}
+
+/** A blocking lock waits in the queue first, for a short while. That is fair, and needs no back channel. */
 async function waiting(
   { client, server }: Compound,
   posixLock: v1.IPosixLockRequest,

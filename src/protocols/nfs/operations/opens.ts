@@ -20,6 +20,13 @@ import { digestOf, KEY_BYTES, type Stateid, writeStateid } from "../ids.js";
 import { NfsError, nfsErrorOf } from "../wire/status.js";
 import type { XdrReader, XdrWriter } from "../wire/xdr.js";
 import { setAttributes } from "./attributes.js";
+import {
+  OPEN4_SHARE_ACCESS_WANT_DELEG_MASK,
+  readDelegation,
+  wantsDelegation,
+  writeDelegation,
+  writeNoDelegation,
+} from "./delegations.js";
 import { afterwards, bitsAtCreate, changeInfoOf, labelsOf, writeChangeInfo } from "./names.js";
 import { readOwnStateid } from "./stateids.js";
 
@@ -33,11 +40,13 @@ const EXCLUSIVE4 = 2;
 const EXCLUSIVE4_1 = 3;
 const CLAIM_NULL = 0;
 const CLAIM_PREVIOUS = 1;
+const CLAIM_DELEGATE_CUR = 2;
 const CLAIM_FH = 4;
+const CLAIM_DELEG_CUR_FH = 5;
 const OPEN4_RESULT_LOCKTYPE_POSIX = 4;
 /** With it, Linux removes an open file instead of renaming it to `.nfs…`. */
 const OPEN4_RESULT_PRESERVE_UNLINKED = 8;
-const OPEN_DELEGATE_NONE = 0;
+const OPEN4_RESULT_MAY_NOTIFY_LOCK = 0x20;
 const NFS4_OPAQUE_LIMIT = 1024;
 const INVALID_STATEID: Stateid = { seqid: 2 ** 32 - 1, open: 0, lockOwner: 0 };
 
@@ -58,11 +67,12 @@ export function sharingOf(
   };
 }
 
-function readSharing(args: XdrReader): ReturnType<typeof sharingOf> {
-  const [shareAccess, shareDeny] = [args.u32() & OPEN4_SHARE_ACCESS_MASK, args.u32()];
+function readSharing(args: XdrReader): { sharing: ReturnType<typeof sharingOf>; want: number } {
+  const [asked, shareDeny] = [args.u32(), args.u32()];
+  const shareAccess = asked & OPEN4_SHARE_ACCESS_MASK;
   if (shareAccess === 0 || shareAccess > OPEN4_SHARE_BOTH || shareDeny > OPEN4_SHARE_BOTH)
     throw new NfsError("INVAL");
-  return sharingOf(shareAccess, shareDeny);
+  return { sharing: sharingOf(shareAccess, shareDeny), want: asked & OPEN4_SHARE_ACCESS_WANT_DELEG_MASK };
 }
 
 /** state_owner4. Its client id is that of the session. */
@@ -82,24 +92,27 @@ function readHow(compound: Compound, args: XdrReader): { disposition: v1.Disposi
   return { disposition: mode === UNCHECKED4 ? v1.Disposition.OPEN_IF : v1.Disposition.CREATE, settings };
 }
 
-/** The name in the current directory; null: the current file itself. */
-function readClaim(args: XdrReader): string | null {
+/** `name`: in the current directory; null: the current file itself. `delegation`: the client has made the open locally under it. */
+function readClaim(compound: Compound, args: XdrReader): { name: string | null; delegation?: Stateid } {
   const claim = args.u32();
-  if (claim === CLAIM_NULL) return readName(args);
-  if (claim === CLAIM_FH) return null;
-  // No state is ever lost by a failover, and no delegation is granted.
+  if (claim === CLAIM_NULL) return { name: readName(args) };
+  if (claim === CLAIM_FH) return { name: null };
+  if (claim === CLAIM_DELEGATE_CUR)
+    return { delegation: readDelegation(compound, args), name: readName(args) };
+  if (claim === CLAIM_DELEG_CUR_FH) return { delegation: readDelegation(compound, args), name: null };
+  // No state is ever lost by a failover, and none outlives a reboot of its client.
   throw new NfsError(claim === CLAIM_PREVIOUS ? "NO_GRACE" : "NOTSUPP");
 }
 
 export const open: Operation = async (compound, args, result) => {
   // The seqid of NFS 4.0.
   args.u32();
-  const [sharing, owner, { disposition: asked, settings }] = [
+  const [{ sharing, want }, owner, { disposition: asked, settings }] = [
     readSharing(args),
     readOwner(args),
     readHow(compound, args),
   ];
-  const name = readClaim(args);
+  const { name, delegation } = readClaim(compound, args);
   if (asked !== v1.Disposition.OPEN && name === null) throw new NfsError("INVAL");
   const current = compound.shareFile(asked === v1.Disposition.OPEN ? "ISDIR" : "ROFS");
   const readOnly = isReadOnly(current);
@@ -109,16 +122,21 @@ export const open: Operation = async (compound, args, result) => {
   const disposition = readOnly ? v1.Disposition.OPEN : asked;
   const creates = disposition !== v1.Disposition.OPEN;
   const account = await compound.client.account(current.export.principal);
+  const { share } = current.export;
+  // Without its delegation, the locks that the client sends next would not have been held throughout.
+  if (delegation) await account.call({ handleState: { handle: account.handleOf(share, delegation.open) } });
+  const delegationId = () => account.newHandleId(share, compound.requestId, "delegation");
   const request: v1.IOpenRequest = {
     ...sharing,
     disposition,
     kind: v1.HandleKind.PERSISTENT,
     wantFile: true,
     timeoutMs: compound.server.stateMs,
-    handleId: account.newHandleId(current.export.share, compound.requestId),
+    handleId: account.newHandleId(share, compound.requestId),
     openOwner: digestOf(limits.guidBytes, owner),
     posix: creates ? await labelsOf(compound, current, settings) : null,
     unrecorded: true,
+    nfsDelegationId: !delegation && wantsDelegation(compound, current, want) ? delegationId() : null,
   };
   const { reply, file } = await openOnce(compound, current, name, request).catch((thrown: unknown) => {
     throw disposition !== asked && nfsErrorOf(thrown)?.status === "NOENT" ? new NfsError("ROFS") : thrown;
@@ -135,8 +153,14 @@ export const open: Operation = async (compound, args, result) => {
     const change = creates ? changeOf((await afterwards(infoOf(compound, current))) ?? {}) : 0n;
     writeChangeInfo(result, { atomic: false, before: change, after: change });
   }
-  result.u32(OPEN4_RESULT_LOCKTYPE_POSIX | OPEN4_RESULT_PRESERVE_UNLINKED);
-  writeBitmap(result, bits).u32(OPEN_DELEGATE_NONE);
+  const notifies = compound.sequence?.session.backChannel ? OPEN4_RESULT_MAY_NOTIFY_LOCK : 0;
+  writeBitmap(result.u32(OPEN4_RESULT_LOCKTYPE_POSIX | OPEN4_RESULT_PRESERVE_UNLINKED | notifies), bits);
+  if (!isNew) compound.client.opened.add(share, file.fileId);
+  if (!reply.nfsDelegation) return writeNoDelegation(result, want);
+  writeDelegation(result, delegationId(), reply.nfsDelegation);
+  compound.client.recalls.changed();
+  // The client will not ask again, so it must not get a mode that was read before the grant.
+  file.info = undefined;
 };
 
 async function openOnce(
@@ -211,7 +235,7 @@ async function openOf(compound: Compound, args: XdrReader) {
 export const openDowngrade: Operation = async (compound, args, result) => {
   const { file, named } = await openOf(compound, args);
   args.u32();
-  const downgrade = { ...named, ...readSharing(args) };
+  const downgrade = { ...named, ...readSharing(args).sharing };
   writeOpenStateid(compound, result, (await compound.change(file, (send) => send({ downgrade }))).open ?? {});
 };
 

@@ -2,6 +2,7 @@
 import { printable } from "../../../wire/format.js";
 import { limits } from "../../../wire/limits.js";
 import { shorten } from "../../../wire/text.js";
+import type { CallbackTarget } from "../back-channel.js";
 import type { NfsClient } from "../client.js";
 import type { Compound, Operation } from "../compound.js";
 import {
@@ -14,9 +15,9 @@ import {
   writeSessionId,
 } from "../ids.js";
 import { type ChannelLimits, readLimits, writeLimits } from "../session-table.js";
-import { AUTH_NONE, AUTH_SYS } from "../wire/rpc.js";
+import { AUTH_BYTES_MAX, AUTH_NONE, AUTH_SYS } from "../wire/rpc.js";
 import { NfsError } from "../wire/status.js";
-import { BadXdr, type XdrReader, type XdrWriter } from "../wire/xdr.js";
+import { BadXdr, type XdrReader, XdrWriter } from "../wire/xdr.js";
 
 const NFS4_OPAQUE_LIMIT = 1024;
 const NFS4_VERIFIER_SIZE = 8;
@@ -30,11 +31,19 @@ const EXCHGID4_FLAG_SUPP_FENCE_OPS = 4;
 const SP4_NONE = 0;
 /** With it, Linux creates exclusively with GUARDED4, and no verifier has to be stored. */
 const CREATE_SESSION4_FLAG_PERSIST = 1;
+const CREATE_SESSION4_FLAG_CONN_BACK_CHAN = 2;
 const CREATE_SESSION4_FLAG_MASK = 7;
 const RPCSEC_GSS = 6;
 const CDFC4_FORE = 1;
+const CDFC4_BACK = 2;
 const CDFC4_FORE_OR_BOTH = 3;
+const CDFC4_BACK_OR_BOTH = 7;
 const CDFS4_FORE = 1;
+const CDFS4_BACK = 2;
+const CDFS4_BOTH = 3;
+const SEQ4_STATUS_RECALLABLE_STATE_REVOKED = 0x40;
+/** Of a callback with the longest credential, filehandle and lock owner. */
+const CALLBACK_BYTES_MAX = 2048;
 /** Of a call and of a reply that have nothing but SEQUENCE. */
 const REQUEST_BYTES_MIN = 88;
 const RESPONSE_BYTES_MIN = 80;
@@ -106,38 +115,54 @@ function writeChannel(result: XdrWriter, agreed: ChannelLimits): void {
   writeLimits(result.u32(0), agreed).u32(0);
 }
 
-/** callback_sec_parms4. There is no back channel to use it. */
-function skipSecurityParameters(args: XdrReader): unknown {
+/** callback_sec_parms4, as the credential of a call. Null: it is of a flavor that is not served. */
+function readCredential(args: XdrReader): Buffer | null {
   const flavor = args.u32();
-  if (flavor === AUTH_SYS)
-    return [
-      args.u32(),
-      args.opaque(),
-      args.u32(),
-      args.u32(),
-      args.array(AUTH_SYS_GROUPS_MAX, () => args.u32()),
-    ];
-  if (flavor === RPCSEC_GSS) return [args.u32(), args.opaque(), args.opaque()];
-  if (flavor === AUTH_NONE) return null;
-  throw new BadXdr(`${flavor} is no security flavor`);
+  const body = new XdrWriter();
+  if (flavor === RPCSEC_GSS) {
+    args.u32();
+    args.opaque();
+    args.opaque();
+    return null;
+  }
+  if (flavor === AUTH_SYS) {
+    // The stamp, the machine's name, uid and gid.
+    body.u32(args.u32()).opaque(args.opaque()).u32(args.u32()).u32(args.u32());
+    const gids = args.array(AUTH_SYS_GROUPS_MAX, () => args.u32());
+    for (const word of [gids.length, ...gids]) body.u32(word);
+  } else if (flavor !== AUTH_NONE) throw new BadXdr(`${flavor} is no security flavor`);
+  return body.length > AUTH_BYTES_MAX ? null : new XdrWriter().u32(flavor).opaque(body.since(0)).since(0);
 }
 
-export const createSession: Operation = async ({ server, connection, exports }, args, result) => {
+function readCallbackTarget({ minorVersion }: Compound, args: XdrReader): CallbackTarget | null {
+  const program = args.u32();
+  const credential = args.array(SECURITY_PARAMETERS_MAX, () => readCredential(args)).find((each) => each);
+  return credential ? { program, minorVersion, credential } : null;
+}
+
+export const createSession: Operation = async (compound, args, result) => {
+  const { server, connection, exports } = compound;
   const [clientId, number, flags] = [args.u64(), args.u32(), args.u32()];
-  // Then the program number for callbacks.
-  const [fore, back] = [readChannel(args), readChannel(args), args.u32()];
-  args.array(SECURITY_PARAMETERS_MAX, () => skipSecurityParameters(args));
+  const [fore, back, target] = [readChannel(args), readChannel(args), readCallbackTarget(compound, args)];
   if (flags & ~CREATE_SESSION4_FLAG_MASK) throw new NfsError("INVAL");
   const hasRoom = fore.requestBytes >= REQUEST_BYTES_MIN && fore.responseBytes >= RESPONSE_BYTES_MIN;
   if (!hasRoom || fore.slots === 0 || fore.operations === 0) throw new NfsError("TOOSMALL");
   if (number < FIRST_SESSION || number > SESSION_NUMBER_MAX) throw new NfsError("SEQ_MISORDERED");
   const client = await server.clients.confirm(connection, clientId, () => exports.principals());
   if (client === null) throw new NfsError("STALE_CLIENTID");
-  const session = await client.createSession(number, fore);
+  const takesCallbacks =
+    flags & CREATE_SESSION4_FLAG_CONN_BACK_CHAN &&
+    back.slots > 0 &&
+    back.operations > 1 &&
+    back.requestBytes >= CALLBACK_BYTES_MAX;
+  const session = await client.createSession(number, fore, takesCallbacks ? target : null);
+  session.backChannel?.bind(connection);
+  const granted =
+    CREATE_SESSION4_FLAG_PERSIST | (session.backChannel ? CREATE_SESSION4_FLAG_CONN_BACK_CHAN : 0);
   // Every session is persistent, but macOS fails a mount for a flag that it has not asked for.
   writeSessionId(result, session.id)
     .u32(number)
-    .u32(flags & CREATE_SESSION4_FLAG_PERSIST);
+    .u32(flags & granted);
   writeChannel(result, session.limits);
   writeChannel(result, back);
 };
@@ -167,7 +192,9 @@ export const sequence: Operation = async (compound, args, result) => {
     renew: client.lease.hold(),
   };
   const highest = session.slots.length - 1;
-  writeSessionId(result, id).u32(sequenceId).u32(slotId).u32(highest).u32(highest).u32(0);
+  const revoked = client.recalls.tellsOfRevoked() ? SEQ4_STATUS_RECALLABLE_STATE_REVOKED : 0;
+  const flags = revoked | (session.backChannel?.statusFlags ?? 0);
+  writeSessionId(result, id).u32(sequenceId).u32(slotId).u32(highest).u32(highest).u32(flags);
 };
 
 /** Throws unless a session allows a response of this length (RFC 8881, 2.10.6.4). */
@@ -178,9 +205,25 @@ export function checkResponse(agreed: ChannelLimits, cachesThis: boolean, bytes:
 
 export const bindConnToSession: Operation = async (compound, args, result) => {
   const [id, direction] = [readSessionId(args), args.u32(), args.bool()];
-  (await clientOf(compound, id)).sessionOf(id);
-  if (direction !== CDFC4_FORE && direction !== CDFC4_FORE_OR_BOTH) throw new NfsError("INVAL");
-  writeSessionId(result, id).u32(CDFS4_FORE).bool(false);
+  const { backChannel } = (await clientOf(compound, id)).sessionOf(id);
+  const bound = boundFor(direction, backChannel !== undefined);
+  if (bound & CDFS4_BACK) backChannel?.bind(compound.connection);
+  writeSessionId(result, id).u32(bound).bool(false);
+};
+
+function boundFor(asked: number, hasBackChannel: boolean): number {
+  if (hasBackChannel && asked === CDFC4_BACK) return CDFS4_BACK;
+  if (hasBackChannel && (asked === CDFC4_FORE_OR_BOTH || asked === CDFC4_BACK_OR_BOTH)) return CDFS4_BOTH;
+  if (asked === CDFC4_FORE || asked === CDFC4_FORE_OR_BOTH) return CDFS4_FORE;
+  throw new NfsError("INVAL");
+}
+
+export const backchannelCtl: Operation = async (compound, args) => {
+  const target = readCallbackTarget(compound, args);
+  const backChannel = compound.sequence?.session.backChannel;
+  if (target === null || backChannel === undefined) throw new NfsError("INVAL");
+  backChannel.target = target;
+  await compound.client.recordCallbacks();
 };
 
 export const destroySession: Operation = async (compound, args) => {

@@ -4,7 +4,7 @@ import { ErrorCode } from "../../../wire/errors.js";
 import type { v1 } from "../../../wire/index.js";
 import type { Compound, Operation } from "../compound.js";
 import type { ShareFile } from "../filehandles.js";
-import { bytesOfKey, readStateid, type Stateid } from "../ids.js";
+import { bytesOfKey, isDelegation, readStateid, type Stateid } from "../ids.js";
 import { hasCode, NFS4_OK, NfsError, Status } from "../wire/status.js";
 import type { XdrReader } from "../wire/xdr.js";
 
@@ -54,15 +54,18 @@ export const testStateid: Operation = async (compound, args, result) => {
   result.u32(stateids.length);
   for (const stateid of stateids) {
     const exists = compound.client.lockStateids.mayExist(stateid) && (await stateOf(compound, stateid));
-    result.u32(exists ? NFS4_OK : Status.BAD_STATEID);
+    const isRevoked = compound.client.recalls.isRevoked(stateid.open);
+    result.u32(isRevoked ? Status.DELEG_REVOKED : exists ? NFS4_OK : Status.BAD_STATEID);
   }
 };
 
 /** Linux frees a lock stateid in the background, while its owner may have locked again. It is then an old one, and stays. */
 export const freeStateid: Operation = async (compound, args) => {
-  const stateid = readOwnStateid(compound, args);
-  const state = await stateOf(compound, stateid);
-  if (state === null) throw new NfsError("BAD_STATEID");
-  if (stateid.lockOwner === 0 || state.hasLocks) throw new NfsError("LOCKS_HELD");
+  const sent = readStateid(args);
+  if (compound.client.recalls.isRevoked(sent.open)) return compound.client.recalls.free(sent.open);
+  const stateid = compound.meaningOf(sent);
+  const state = stateid && (await stateOf(compound, stateid));
+  if (stateid === null || state === null) throw new NfsError("BAD_STATEID");
+  if (stateid.lockOwner === 0 || isDelegation(stateid) || state.hasLocks) throw new NfsError("LOCKS_HELD");
   compound.client.lockStateids.free(stateid);
 };

@@ -11,6 +11,7 @@ export const Op = {
   CLOSE: 4,
   COMMIT: 5,
   CREATE: 6,
+  DELEGRETURN: 8,
   GETATTR: 9,
   GETFH: 10,
   LINK: 11,
@@ -36,6 +37,7 @@ export const Op = {
   SETATTR: 34,
   VERIFY: 37,
   WRITE: 38,
+  BACKCHANNEL_CTL: 40,
   BIND_CONN_TO_SESSION: 41,
   EXCHANGE_ID: 42,
   CREATE_SESSION: 43,
@@ -64,6 +66,9 @@ export const LAST_OPCODE: ReadonlyMap<number, number> = new Map([
   [1, 58],
   [2, 75],
 ]);
+
+/** The callbacks that are sent (RFC 8881, 20). */
+export const CallbackOp = { CB_RECALL: 4, CB_SEQUENCE: 11, CB_NOTIFY_LOCK: 13 } as const;
 
 /** nfs_ftype4. */
 export const FileType = { NF4REG: 1, NF4DIR: 2, NF4LNK: 5, NF4SOCK: 6, NF4FIFO: 7 } as const;

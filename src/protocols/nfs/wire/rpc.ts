@@ -12,7 +12,7 @@ const MSG_DENIED = 1;
 const RPC_MISMATCH = 0;
 const AUTH_ERROR = 1;
 const LAST_FRAGMENT = 2 ** 31;
-const AUTH_BYTES_MAX = 400;
+export const AUTH_BYTES_MAX = 400;
 export const AUTH_SYS_GIDS_MAX = 16;
 
 export const AUTH_NONE = 0;
@@ -95,6 +95,20 @@ function credentialOf(flavor: number, body: Buffer): Credentials | null {
   const [uid, gid, count] = [reader.u32(), reader.u32(), reader.u32()];
   if (count > AUTH_SYS_GIDS_MAX) throw new BadXdr(`a credential with ${count} groups`);
   return { uid, gid, gids: Array.from({ length: count }, () => reader.u32()) };
+}
+
+export function isReply(record: Buffer): boolean {
+  return record.length >= 8 && record.readUInt32BE(4) === REPLY;
+}
+
+/** Reads a reply up to its results. False: the call was not executed. */
+export function readReply(reader: XdrReader): boolean {
+  const [, , stat] = [reader.u32(), reader.u32(), reader.u32()];
+  if (stat !== MSG_ACCEPTED) return false;
+  // The verifier.
+  reader.u32();
+  reader.opaque(AUTH_BYTES_MAX);
+  return reader.u32() === AcceptStat.SUCCESS;
 }
 
 export function accepted(xid: number, stat: keyof typeof AcceptStat): XdrWriter {

@@ -63,6 +63,7 @@ export const Status = {
   CLIENTID_BUSY: 10074,
   NOT_ONLY_OP: 10081,
   WRONG_TYPE: 10083,
+  DELEG_REVOKED: 10087,
   UNION_NOTSUPP: 10090,
 } as const;
 
@@ -101,7 +102,7 @@ const STATUSES: Statuses = {
   SEQUENCE_MISORDERED: "DELAY",
   STALE_FILE_ID: "STALE",
   STORAGE_FAILED: "IO",
-  // A client of another protocol is away, and holds the file. Nothing was done.
+  // A delegation is being recalled, or a client of another protocol is away and holds the file. Nothing was done.
   FILE_NOT_AVAILABLE: "DELAY",
   FILE_CLOSED: "BAD_STATEID",
   UNKNOWN_HANDLE: "BAD_STATEID",

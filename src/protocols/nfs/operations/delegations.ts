@@ -1,0 +1,67 @@
+/** Granting and returning delegations (RFC 8881, 10.4). The state decides whether a file can be delegated. */
+import { LeaseBit } from "../../../wire/lease-state.js";
+import type { Compound, Operation } from "../compound.js";
+import type { ShareFile } from "../filehandles.js";
+import { delegationStateidOf, isDelegation, type Stateid, writeStateid } from "../ids.js";
+import { NfsError } from "../wire/status.js";
+import type { XdrReader, XdrWriter } from "../wire/xdr.js";
+import { readOwnStateid } from "./stateids.js";
+
+export const OPEN4_SHARE_ACCESS_WANT_DELEG_MASK = 0xff00;
+const WANT_NO_PREFERENCE = 0;
+const WANT_NO_DELEG = 0x400;
+const WANT_CANCEL = 0x500;
+const OPEN_DELEGATE_NONE = 0;
+const OPEN_DELEGATE_READ = 1;
+const OPEN_DELEGATE_WRITE = 2;
+const OPEN_DELEGATE_NONE_EXT = 3;
+const WND4_NOT_WANTED = 0;
+const WND4_CONTENTION = 1;
+const WND4_CANCELLED = 7;
+const NFS_LIMIT_SIZE = 1;
+
+/**
+ * Whether an OPEN asks the state for a delegation. Its return costs a commit, which a file that is opened once would not earn.
+ * Linux states no preference, and opens a file that it knows by filehandle. `current` is that file, or else the directory.
+ */
+export function wantsDelegation({ server, client }: Compound, current: ShareFile, want: number): boolean {
+  if (!server.delegates || !client.canBeCalled || want >= WANT_NO_DELEG) return false;
+  const { share } = current.export;
+  if (server.clients.contended.has(share, current.fileId)) return false;
+  return want !== WANT_NO_PREFERENCE || client.opened.has(share, current.fileId);
+}
+
+/** open_delegation4. */
+export function writeDelegation(result: XdrWriter, handleId: Uint8Array, leaseState: number): void {
+  const writes = leaseState & LeaseBit.write;
+  result.u32(writes ? OPEN_DELEGATE_WRITE : OPEN_DELEGATE_READ);
+  writeStateid(result, delegationStateidOf(handleId)).bool(false);
+  // No space is promised, so a close waits for its data.
+  if (writes) result.u32(NFS_LIMIT_SIZE).u64(0);
+  // An ACE that allows nothing: the client has to ask with ACCESS for each user.
+  result.u32(0).u32(0).u32(0).string("");
+}
+
+/** A client that has stated a preference is told why it gets none. */
+export function writeNoDelegation(result: XdrWriter, want: number): void {
+  result.u32(want === WANT_NO_PREFERENCE ? OPEN_DELEGATE_NONE : OPEN_DELEGATE_NONE_EXT);
+  if (want === WANT_NO_DELEG) result.u32(WND4_NOT_WANTED);
+  else if (want === WANT_CANCEL) result.u32(WND4_CANCELLED);
+  else if (want !== WANT_NO_PREFERENCE) result.u32(WND4_CONTENTION).bool(false);
+}
+
+export function readDelegation(compound: Compound, args: XdrReader): Stateid {
+  const stateid = readOwnStateid(compound, args);
+  if (!isDelegation(stateid)) throw new NfsError("BAD_STATEID");
+  return stateid;
+}
+
+export const delegreturn: Operation = async (compound, args) => {
+  const file = compound.shareFile("BAD_STATEID");
+  const { open } = readDelegation(compound, args);
+  const handle = await compound.handleOf(file, open);
+  compound.server.paths.used(file, undefined);
+  await compound.change(file, (send) => send({ close: { handle, briefly: true } }));
+  compound.client.recalls.returned(open);
+  file.handle = undefined;
+};

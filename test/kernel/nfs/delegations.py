@@ -1,0 +1,182 @@
+"""Cases for NFS delegations. Arguments: the name of a case, then mount points of one share, which are different clients."""
+import fcntl, os, re, sqlite3, statistics, sys, time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+background = ThreadPoolExecutor().submit
+
+
+def sent(mount, *operations):
+    stats = Path("/proc/self/mountstats").read_text().split(f" {mount} ")[1]
+    return sum(int(re.search(rf"\s{name}: (\d+)", stats)[1]) for name in operations)
+
+
+def until(condition):
+    deadline = time.monotonic() + 60
+    while not condition():
+        assert time.monotonic() < deadline, "timed out"
+        time.sleep(0.005)
+
+
+def new_file(mount, text="old"):
+    name = os.urandom(6).hex()
+    Path(mount, name).write_text(text)
+    return name
+
+
+def delegate(mount, name, mode):
+    def opens_locally():
+        before = sent(mount, "OPEN", "OPEN_NOATTR")
+        open(Path(mount, name), mode).close()
+        return sent(mount, "OPEN", "OPEN_NOATTR") == before
+
+    until(opens_locally)
+
+
+def can_lock(file, length=0, offset=0):
+    try:
+        fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB, length, offset)
+        return True
+    except (BlockingIOError, PermissionError):
+        return False
+
+
+def let_test_act(text=""):
+    print(text, flush=True)
+    sys.stdin.readline()
+
+
+def counts(a):
+    """From the third open on, neither an open nor a lock sends a request."""
+    for mode, lock in ("r", fcntl.LOCK_SH), ("r+", fcntl.LOCK_EX):
+        name = new_file(a)
+
+        def cost(times):
+            operations = "OPEN OPEN_NOATTR CLOSE LOCK LOCKU READ ACCESS GETATTR LOOKUP".split()
+            before = [sent(a, each) for each in operations]
+            for _ in range(times):
+                with open(Path(a, name), mode) as file:
+                    fcntl.lockf(file, lock)
+                    assert file.read() == "old"
+            return {each: sent(a, each) - count for each, count in zip(operations, before) if sent(a, each) > count}
+
+        delegate(a, name, mode)
+        cost(1)
+        # The attributes of the directory may time out meanwhile.
+        costs = [cost(20) for _ in range(3)]
+        assert {} in costs, costs
+
+
+def modes(a):
+    """A delegation gives another user nothing, and a local open outlives the loss of its permission."""
+    name = new_file(a)
+    os.chown(Path(a, name), 2001, 2001)
+    os.chmod(Path(a, name), 0o600)
+    os.seteuid(2001)
+    delegate(a, name, "r+")
+    with open(Path(a, name), "r+") as file:
+        os.seteuid(0)
+        os.seteuid(2002)
+        try:
+            open(Path(a, name))
+            assert False, "another user has opened the file"
+        except PermissionError:
+            os.seteuid(0)
+            os.seteuid(2001)
+        os.fchmod(file.fileno(), 0)
+        file.write("new")
+    os.seteuid(0)
+    assert Path(a, name).read_text() == "new"
+
+
+def changes(a, b, smb):
+    """The holder sees each change at once. Prints the median time of an open that recalls, in ms."""
+    times = []
+    for mode in "r", "r+":
+        for other in b, smb:
+            name = new_file(a)
+            delegate(a, name, mode)
+            assert Path(a, name).read_text() == "old"
+            began = time.monotonic()
+            with open(Path(other, name), "r+") as file:
+                times.append(time.monotonic() - began)
+                file.write("new")
+            assert Path(a, name).read_text() == "new"
+        name = new_file(a)
+        delegate(a, name, mode)
+        with open(Path(a, name), mode) as file:
+            os.rename(Path(b, new_file(b, "new")), Path(b, name))
+            assert (file.read(), Path(a, name).read_text()) == ("old", "new")
+    name = new_file(a)
+    delegate(a, name, "r+")
+    Path(a, name).write_text("longer")
+    assert os.stat(Path(b, name)).st_size == 6, "close() has not waited for the data"
+    print(round(1000 * statistics.median(times)))
+
+
+def waiting_lock(a, b):
+    """Prints how many ms after its release a lock comes that has left the server's queue."""
+    name = new_file(a)
+    with open(Path(a, name), "w") as holder, open(Path(b, name), "w") as waiter:
+        fcntl.flock(holder, fcntl.LOCK_EX)
+        before = sent(b, "LOCK")
+        locked = background(fcntl.flock, waiter, fcntl.LOCK_EX)
+        until(lambda: sent(b, "LOCK") > before)
+        fcntl.flock(holder, fcntl.LOCK_UN)
+        began = time.monotonic()
+        locked.result()
+        print(round(1000 * (time.monotonic() - began)))
+
+
+def fault_in_recall(a, b, smb):
+    """The test strikes while the holder of a file sends its local locks, and has a transaction open in a delegated database."""
+    name, database, offsets = new_file(a), new_file(a, ""), range(0, 600, 2)
+    connect = lambda mount: sqlite3.connect(Path(mount, database), timeout=0, isolation_level=None)
+    delegate(a, database, "r+")
+    before = sent(a, "LOCK")
+    mine = connect(a)
+    mine.executescript("create table t(n); begin immediate; insert into t values (1)")
+    delegate(a, name, "r+")
+    with open(Path(a, name), "r+b", buffering=0) as holder:
+        assert all(can_lock(holder, 1, offset) for offset in offsets)
+        assert can_lock(holder, 1, 1)
+        holder.write(b"new")
+        # Linux sends its data at an unlock or a close, not at a recall.
+        fcntl.lockf(holder, fcntl.LOCK_UN, 1, 1)
+        assert sent(a, "LOCK") == before
+        opened = background(open, Path(b, name), "r+")
+        until(lambda: sent(a, "LOCK") > before)
+        let_test_act()
+        with opened.result() as rival:
+            assert not any(can_lock(rival, 1, offset) for offset in offsets[::5]), "a lock is held twice"
+            assert can_lock(rival, 1, 1)
+            assert rival.read() == "new"
+    theirs = connect(b)
+    try:
+        theirs.execute("begin immediate")
+        assert False, "two clients write the database"
+    except sqlite3.OperationalError as error:
+        assert "locked" in str(error), error
+    mine.execute("commit")
+    theirs.execute("insert into t values (2)")
+    for each in mine, theirs, connect(smb):
+        assert each.execute("select sum(n) from t").fetchall() == [(3,)]
+        each.close()
+    assert Path(smb, name).read_text() == "new"
+
+
+def revoked(a, b):
+    """The test ends the delegation of the file whose name is printed."""
+    name = new_file(a)
+    delegate(a, name, "r")
+    with open(Path(a, name)) as file:
+        before = sent(a, "FREE_STATEID")
+        acted = background(let_test_act, name)
+        # Linux returns a delegation that it does not use.
+        until(lambda: Path(a, name).read_text() and acted.done())
+        Path(b, name).write_text("new")
+        until(lambda: sent(a, "FREE_STATEID") > before)
+        assert (Path(a, name).read_text(), file.read()) == ("new", "new")
+
+
+globals()[sys.argv[1]](*sys.argv[2:])
