@@ -51,7 +51,7 @@ function nfs({ config, runtime, replica, fileNode, listenerAt }: ProtocolParts):
     shares: () => config.shares.map(({ name }) => name),
     furtherAddresses: virtualIpsIn(config).slice(1),
     stateMs: config.options.nfsStateMs,
-    delegates: config.nfs.delegations ?? config.audit === undefined,
+    delegations: config.nfs.delegations ?? (config.audit === undefined ? "read" : "none"),
   };
   return [nfsProtocol(parts, listenerAt(config.nfs.listen, "NFS"))];
 }

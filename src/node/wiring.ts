@@ -116,7 +116,7 @@ export function smbWiring({ name, runtime, replica }: Member, node: FileNode) {
 export function nfsWiring(
   { name, runtime, replica }: Member,
   node: FileNode,
-): Omit<NfsParts, "shares" | "stateMs" | "delegates"> {
+): Omit<NfsParts, "shares" | "stateMs" | "delegations"> {
   return {
     runtime,
     node,

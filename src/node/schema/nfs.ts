@@ -8,10 +8,10 @@ import { address, network, unless } from "./fields.js";
 export const nfsSchema = z.strictObject({
   listen: address.describe("The NFS listen address. Clients use port 2049 unless they are told another."),
   delegations: z
-    .boolean()
+    .enum(["none", "read", "all"])
     .optional()
     .describe(
-      "Whether clients get NFS delegations. If unset, they do unless there is an `audit` log, which would miss their local opens.",
+      "The NFS delegations that clients get. Default: `read`, or `none` with an `audit` log, which would miss local opens.",
     ),
 });
 

@@ -28,8 +28,8 @@ export interface NfsParts {
     session(id: number): v1.ISessionRecord | undefined;
     testLock(query: v1.ILockQuery): v1.ILockRecord | null;
   };
-  /** False: no delegation is granted here. */
-  readonly delegates: boolean;
+  /** Those that are granted here. */
+  readonly delegations: "none" | "read" | "all";
   /** How long a silent client keeps its opens and locks. */
   readonly stateMs: number;
   /**

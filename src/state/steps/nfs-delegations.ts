@@ -9,7 +9,7 @@ import { v1 } from "../../wire/index.js";
 import { LeaseBit, type NfsDelegation } from "../../wire/lease-state.js";
 import { limits } from "../../wire/limits.js";
 import { idOf } from "../ids.js";
-import { accessGroups, Group, touchesContent } from "../rules/access.js";
+import { accessGroups, accessOf, Group, touchesContent } from "../rules/access.js";
 import type { Store } from "../store.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import type { HandleTraits } from "../tables/handles.js";
@@ -39,6 +39,8 @@ export function withNfsDelegation(
   const { store } = tx;
   const { session, share, path, fileId } = opened;
   const state = stateFor(tx, opened);
+  // An owner that has the file open for writing too gets no more than this open has asked for.
+  if (accessGroups(accessOf(command)) !== accessGroups(opened.grantedAccess)) return result;
   if (state === 0 || !hasRoom(store, session) || store.handles.byId.has(idOf(key))) return result;
   if (store.leases.get(session.client, idOf(key)) !== undefined) return result;
   const handle = newHandle(tx, session, command, idOf(key));

@@ -9,7 +9,7 @@ import { repeats } from "../../soak.js";
 import { until } from "../../until.js";
 import { mount, script } from "../client.js";
 import { assertPosixCases, mountedGuest, NFS_PACKAGES, NfsClients } from "./client.js";
-import { delegationCase } from "./delegations.js";
+import { ALL_DELEGATIONS, delegationCase } from "./delegations.js";
 
 const KILLS = repeats(1, 10);
 /** Nodes that a rolling restart takes. */
@@ -47,7 +47,10 @@ assert os.path.exists("news")`;
 
 describe("programs on NFS mounts of Linux 6.1 notice no failover", function () {
   this.timeout(900_000);
-  const lab = useLab({ storage: "local", virtualIp: true, servesNfs: true }, NFS_PACKAGES);
+  const lab = useLab(
+    { storage: "local", virtualIp: true, servesNfs: true, config: () => ALL_DELEGATIONS },
+    NFS_PACKAGES,
+  );
   let guest: Guest;
   let clients: NfsClients;
 

@@ -93,6 +93,13 @@ describe("NFS delegations and the back channel", () => {
     );
   });
 
+  async function restartWith(delegations: NfsWorld["delegations"]): Promise<void> {
+    at.world.delegations = delegations;
+    await at.world.failOver();
+    at.world.serving = "n1";
+    await bind();
+  }
+
   const REFUSALS: Record<string, [mode: number, prepare: () => unknown]> = {
     "beside a writer": [ops.READ, () => other.openFile("d/f")],
     "for writing, beside a reader": [ops.BOTH, () => other.openFile("d/f", reading)],
@@ -104,15 +111,9 @@ describe("NFS delegations and the back channel", () => {
       ops.BOTH,
       () => at.world.coordinator.apply({ defineShare: { share: { name: "demo", scaleOut: true } } }),
     ],
-    "at a node that has them turned off": [
-      ops.READ,
-      async () => {
-        at.world.delegates = false;
-        await at.world.failOver();
-        at.world.serving = "n1";
-        await bind();
-      },
-    ],
+    "at a node that has them turned off": [ops.READ, () => restartWith("none")],
+    "for writing, at a node that grants only read delegations": [ops.BOTH, () => restartWith("read")],
+    "for reading, to an owner that writes too": [ops.READ, () => holder.on(fh, ops.open(null))],
     "in a cluster of version 11": [
       ops.READ,
       async () => {

@@ -190,7 +190,7 @@ export class Office {
       keepsClientRecords: () => true,
       keepsDelegations: () => true,
       state: () => coordinator.state,
-      delegates: true,
+      delegations: "all",
       stateMs: limits.nfsStateMs,
     });
     const calls = new Calls();

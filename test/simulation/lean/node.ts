@@ -73,7 +73,7 @@ export class LeanNode extends ClusterNode {
           ...nfsWiring(role, fileNode),
           shares: () => ["demo"],
           stateMs: OPTIONS.nfsStateMs,
-          delegates: true,
+          delegations: "all",
         },
         nfs,
       ),

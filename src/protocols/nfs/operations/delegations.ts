@@ -24,8 +24,14 @@ const NFS_LIMIT_SIZE = 1;
  * Whether an OPEN asks the state for a delegation. Its return costs a commit, which a file that is opened once would not earn.
  * Linux states no preference, and opens a file that it knows by filehandle. `current` is that file, or else the directory.
  */
-export function wantsDelegation({ server, client }: Compound, current: ShareFile, want: number): boolean {
-  if (!server.delegates || !client.canBeCalled || want >= WANT_NO_DELEG) return false;
+export function wantsDelegation(
+  { server, client }: Compound,
+  current: ShareFile,
+  want: number,
+  writes: boolean,
+): boolean {
+  const isAllowed = server.delegations === "all" || (server.delegations === "read" && !writes);
+  if (!isAllowed || !client.canBeCalled || want >= WANT_NO_DELEG) return false;
   const { share } = current.export;
   if (server.clients.contended.has(share, current.fileId)) return false;
   return want !== WANT_NO_PREFERENCE || client.opened.has(share, current.fileId);

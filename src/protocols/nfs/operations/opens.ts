@@ -136,7 +136,8 @@ export const open: Operation = async (compound, args, result) => {
     openOwner: digestOf(limits.guidBytes, owner),
     posix: creates ? await labelsOf(compound, current, settings) : null,
     unrecorded: true,
-    nfsDelegationId: !delegation && wantsDelegation(compound, current, want) ? delegationId() : null,
+    nfsDelegationId:
+      !delegation && wantsDelegation(compound, current, want, !!writes) ? delegationId() : null,
   };
   const { reply, file } = await openOnce(compound, current, name, request).catch((thrown: unknown) => {
     throw disposition !== asked && nfsErrorOf(thrown)?.status === "NOENT" ? new NfsError("ROFS") : thrown;
