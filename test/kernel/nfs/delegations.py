@@ -69,6 +69,8 @@ def counts(a):
 
 def modes(a):
     """A delegation gives another user nothing, and a local open outlives the loss of its permission."""
+    # The root of a new share is closed to users.
+    os.chmod(a, os.stat(a).st_mode | 0o111)
     name = new_file(a)
     os.chown(Path(a, name), 2001, 2001)
     os.chmod(Path(a, name), 0o600)
