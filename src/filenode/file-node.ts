@@ -13,7 +13,9 @@ import { endEffect, endUnfinished } from "./effects/runs.js";
 import { onEvent } from "./events.js";
 import { prepare, questionOf } from "./files/file-events.js";
 import { endCalls, type NextOwner, prepareLeaving, sendAway } from "./sessions/leaving.js";
-import { dropClosed, dropSession } from "./sessions/load-session.js";
+import { dropSession } from "./sessions/load-session.js";
+import type { OwnedSession } from "./sessions/sessions.js";
+import { resyncSession } from "./sessions/missed-events.js";
 import { sessionMoved } from "./sessions/moves.js";
 import { sessionFrozen } from "./sessions/release.js";
 import { sweep } from "./effects/sweep.js";
@@ -205,8 +207,8 @@ export class FileNodeImpl implements FileNode {
       sessionFrozen(core, record);
     }
     for (const session of before)
-      if (owned.has(session.id)) await dropClosed(core, session);
-      else dropSession(core, session);
+      if (owned.has(session.id)) await resyncSession(core, session);
+      else if (!session.gone) this.drop(session, "the session has ended or moved");
     const missed = new Set<number>();
     for (const effect of result.effects ?? [])
       if (!core.sessions.has(effect.sessionId ?? 0)) void endEffect(core, effect);
@@ -232,10 +234,12 @@ export class FileNodeImpl implements FileNode {
   }
 
   private dropAll(reason: string): void {
-    for (const session of this.core.sessions.values()) {
-      dropSession(this.core, session);
-      session.notify({ closing: reason });
-    }
+    for (const session of this.core.sessions.values()) this.drop(session, reason);
+  }
+
+  private drop(session: OwnedSession, reason: string): void {
+    dropSession(this.core, session);
+    session.notify({ closing: reason });
   }
 
   private armRetry(): void {

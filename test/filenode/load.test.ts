@@ -80,6 +80,25 @@ describe("a file node that loads what it owns", () => {
       assert.deepEqual(await breaksAfterSnapshot(), [0, ackRequired]);
     });
 
+  it("follows a rename, and tells of the end of a session, that a snapshot has skipped", async () => {
+    const world = new World();
+    world.init();
+    const { client: coordinator, resync } = deaf(world);
+    const alice = await TestClient.make(1).open(await world.start("n1", { coordinator }));
+    const bob = await TestClient.make(2).open(await world.start("n2"));
+    const { handle = null } = await alice.openFile("f");
+    await bob.must({ rename: { handle: (await bob.openFile("f")).handle ?? null, targetPath: "g" } });
+    resync();
+    await quiet();
+    await alice.must({ rename: { handle, targetPath: "h" } });
+
+    const fence = { sessionId: alice.info.sessionId ?? 0, epoch: 1, node: "n1", nodeIncarnation: 1 };
+    world.coordinator.apply({ closeSession: { fence } });
+    resync();
+    await quiet();
+    assert.ok(alice.notices.some(({ closing }) => closing));
+  });
+
   // Found behind cluster seeds 4 and 436: a lock asked a node that had just registered and did not listen yet.
   it("answers what was asked of it before it listened: a lock, and the end of a file for an append", async () => {
     const world = new World();
@@ -133,6 +152,7 @@ describe("a file node that loads what it owns", () => {
     await carol.write(third, 10, "carol");
     const write = { handle: hers.handle ?? null, offset: 0, data: Buffer.from("alice") };
     await alice.refused(ErrorCode.FILE_CLOSED, { write });
+    assert.equal(alice.notices.filter(({ handleClosed }) => handleClosed).length, 1);
 
     const lease = { key: guidOf("lease"), state: 1, version: 2 };
     const opening = bob.openFile("f", { createGuid: guidOf("reader"), lease });

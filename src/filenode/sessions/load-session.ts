@@ -1,14 +1,11 @@
 import { sleep } from "../../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import { v1 } from "../../wire/index.js";
+import type { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
 import { resolve } from "../effects/runs.js";
 import { fenceTakenOver } from "./fence-takeover.js";
-import { dropHandle, dropHandles, modeChanged } from "../files/handles.js";
-import { idKey } from "../ids.js";
+import { dropHandles } from "../files/handles.js";
 import { OwnedSession } from "./sessions.js";
-import { releaseSole } from "../commit/sole.js";
-import { isUnrecorded } from "../commit/local.js";
 
 const TAKEOVER_RETRY_MS = 200;
 
@@ -46,50 +43,6 @@ export function connectedSession(core: NodeCore, id: number, connection: number)
     retryAfterMs: 100,
   });
 }
-
-/**
- * Events were lost: handles of the session may have been closed, and other clients may have their files by
- * now. Leases may have been granted too, so the next write asks the state, and sole handles and delegations may have been
- * recalled.
- */
-export async function dropClosed(core: NodeCore, session: OwnedSession): Promise<void> {
-  if (session.handles.size === 0 && session.channels.size === 0) return;
-  const unrecorded = new Set([...session.handles.values()].filter((handle) => isUnrecorded(core, handle)));
-  const result = await core.options.coordinator.query({ stale: true, sessionId: session.id });
-  for (const delegation of result.sessions?.[0]?.delegations ?? [])
-    core.delegations.recalled(session.id, delegation);
-  const open = (result.handles ?? []).filter(({ state }) => IN_PLACE.has(state ?? 0));
-  for (const record of open) {
-    if (record.recalled) void releaseSole(core, record);
-    if (record.state === v1.HandleState.HANDLE_OPEN)
-      modeChanged(session.handles.get(idKey(record.id)), record);
-  }
-  const keys = new Set(open.map(({ id }) => idKey(id)));
-  for (const handle of session.handles.values()) {
-    handle.openFile.leaseGrants += 1;
-    if (!keys.has(handle.key) && !unrecorded.has(handle) && !isUnrecorded(core, handle))
-      dropHandle(core, handle);
-  }
-  for (const lease of result.leases ?? []) repeatBreak(session, lease);
-}
-
-/**
- * Sends a lease's latest break again, since its event may have been lost. A break that needs no acknowledgment has left only a
- * lease without caching. Both protocols drop a break whose epoch they have seen.
- */
-function repeatBreak(session: OwnedSession, lease: v1.ILeaseRecord): void {
-  const { clientGuid = null, key = null, state = 0, epoch = 0, version = 0, breaking, stored } = lease;
-  if (breaking ? stored : state) return;
-  const breakTo = breaking ? (lease.breakToRequested ?? 0) : 0;
-  const ackRequired = Boolean(breaking);
-  session.notify({ leaseBreak: { clientGuid, key, current: state, breakTo, epoch, ackRequired, version } });
-}
-
-/** The client has a pending handle whose create was acknowledged early. */
-const IN_PLACE: ReadonlySet<v1.HandleState> = new Set([
-  v1.HandleState.HANDLE_OPEN,
-  v1.HandleState.HANDLE_PENDING,
-]);
 
 /** Forgets a session: it is owned elsewhere, or ended. What runs on it fails at its next lease check. */
 export function dropSession(core: NodeCore, session: OwnedSession): void {
