@@ -159,7 +159,9 @@ class LeanRun {
   }
 
   private unwell(): string[] {
-    const idle = this.members.filter((node) => !node.serves).map(({ name }) => `${name} does not serve`);
+    // A node without clients takes seconds to notice that its mount is broken.
+    const isWell = (node: LeanNode) => node.serves && !this.world.fences.hostOf(node).used.isBroken;
+    const idle = this.members.filter((node) => !isWell(node)).map(({ name }) => `${name} does not serve`);
     return this.world.outages.count > 0 ? [...idle, "a fault is in effect"] : idle;
   }
 
