@@ -16,6 +16,7 @@ start() {
   local command="keepalived --dont-fork --log-console --vrrp" capabilities=-all socket=
   if [ "$unit" = glusterd ]; then
     command="glusterd --no-daemon"
+    socket=/run/glusterd.socket
   elif [[ $unit = holdfast-nfs || $unit = holdfast-remount.socket ]]; then
     command=$(setting ExecStart)
   elif [ "$unit" != keepalived ]; then
@@ -25,15 +26,19 @@ start() {
   fi
   if [[ $unit = *.socket ]]; then
     socket=$(setting ListenStream "$unit")
-    rm -f "$socket"
     command="systemd-socket-activate --accept --inetd --listen=$socket $command"
   fi
   cd /
+  rm -f "$socket"
   setsid $command </dev/null >>"/var/log/$unit.log" 2>&1 &
   echo $! >"$state/$unit.pid"
   [ -n "$socket" ] || return 0
   while is_active && [ ! -S "$socket" ]; do sleep 0.02; done
-  chown "$(setting SocketUser "$unit")" "$socket" && chmod "$(setting SocketMode "$unit")" "$socket"
+  if [ "$unit" = glusterd ]; then
+    setting ExecStartPost glusterd.service.d/holdfast-socket.conf 2>/dev/null | sh -e
+  else
+    chown "$(setting SocketUser "$unit")" "$socket" && chmod "$(setting SocketMode "$unit")" "$socket"
+  fi
 }
 for word; do
   [[ $word = --* ]] && continue
