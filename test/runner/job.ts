@@ -72,7 +72,8 @@ async function runMocha(job: Job, { lane, idle }: Conditions): Promise<Result> {
     ...["--timeout", String(testLimitMsOf(job)), "--reporter", join(root, "scripts", "test-reporter.mjs")],
     ...job.files.map(compiled),
   ];
-  const nodeArgs = ["--enable-source-maps", ...args];
+  // Source maps slow the in-process tests by a fifth. The command that repeats a failure has ONLY, and so shows the source's lines.
+  const nodeArgs = process.env["ONLY"] ? ["--enable-source-maps", ...args] : args;
   const isDropped = isRoot && !job.asCaller;
   const [node, paths] = isDropped ? serviceNode(nodeArgs) : [process.execPath, nodeArgs];
   const env = {
