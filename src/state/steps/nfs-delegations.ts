@@ -83,8 +83,12 @@ function stateFor(tx: Tx, opened: HandleRow): number {
     const mayChange = (other: HandleTraits) => other.deleteSet || changes(other.grantedAccess);
     return handles.among(share, fileId).some(mayChange) ? 0 : READ;
   }
-  const isAlone = handles.ofFile(share, fileId).every((other) => other.session === session);
-  return groups === (Group.read | Group.write) && (mask & WRITE) === WRITE && isAlone ? WRITE : 0;
+  const mayWrite = groups === (Group.read | Group.write) && (mask & WRITE) === WRITE;
+  return mayWrite && isAlone(tx, session, share, fileId) ? WRITE : 0;
+}
+
+function isAlone({ store }: Tx, session: SessionRow, share: string, fileId: string): boolean {
+  return store.handles.ofFile(share, fileId).every((other) => other.session === session);
 }
 
 function changes(access: number): boolean {
@@ -109,7 +113,10 @@ function isOf(session: SessionRow, lease: LeaseRow): boolean {
   return [...lease.handles].some((handle) => handle.session === session);
 }
 
-/** The holder of a read delegation is not exempt: Linux would go on locking locally, and now exclusively. */
+/**
+ * A holder that has the file open for writing may have exclusive locks that no node has seen, whichever kind its delegation is. So
+ * it has to be the file's only client.
+ */
 export function recallNfsForOpen(
   tx: Tx,
   session: SessionRow,
@@ -117,10 +124,11 @@ export function recallNfsForOpen(
   { access, share: tolerates }: Aspirant,
 ): Step {
   if (!touchesContent(access)) return null;
+  const hasWriter = () => tx.store.handles.among(share, fileId).some((each) => changes(each.grantedAccess));
   const conflicts = (lease: LeaseRow) =>
-    lease.r.state === WRITE
-      ? !isOf(session, lease)
-      : changes(access) || (!(tolerates & ShareBit.read) && !isOf(session, lease));
+    isOf(session, lease)
+      ? lease.r.state === READ && changes(access) && !isAlone(tx, session, share, fileId)
+      : changes(access) || !(tolerates & ShareBit.read) || hasWriter();
   return recall(tx, session, delegationsOf(tx, share, fileId).filter(conflicts));
 }
 

@@ -160,7 +160,18 @@ describe("NFS delegations and the back channel", () => {
     "a removal": [ops.READ, () => at.a.on(directory, ops.remove("f"))],
     "a rename over it": [ops.READ, () => at.a.must(...at.a.renaming(at.a.root, "g", directory, "f"))],
     "the holder's own chmod": [ops.BOTH, () => holder.on(fh, ops.setattr({ mode: 0 }))],
-    "the holder's own open for writing": [ops.READ, () => holder.on(fh, ops.open(null))],
+    "the holder's own open for writing beside another reader": [
+      ops.READ,
+      () => other.openFile("d/f", reading).then(() => holder.on(fh, ops.open(null))),
+    ],
+    "an open for reading beside the holder's own open for writing": [
+      ops.READ,
+      async () => {
+        await holder.on(fh, ops.open(null));
+        assert.deepEqual(callbacks.recalled, []);
+        await other.openFile("d/f", reading);
+      },
+    ],
     "another protocol's open": [ops.READ, () => other.openFile("d/f")],
     "another protocol's open by another link": [ops.READ, () => other.openFile("link")],
     "another protocol's open for deletion": [
@@ -170,6 +181,22 @@ describe("NFS delegations and the back channel", () => {
     "another protocol's rename": [ops.READ, () => rename("d/f", "new")],
     "another protocol's rename over another link": [ops.READ, () => rename("g", "link")],
     "another protocol's rename of its directory": [ops.READ, () => rename("d", "e")],
+    "another protocol's removal": [ops.READ, () => byOther({ remove: { share: "demo", path: "d/f" } })],
+    "another protocol's removal of its tree": [
+      ops.READ,
+      () => byOther({ remove: { share: "demo", path: "d", directory: true, tree: true } }),
+    ],
+    "a put": [
+      ops.READ,
+      () => byOther({ put: { share: "demo", path: "d/f", size: 3, content: Buffer.from("new") } }),
+    ],
+    "a change of attributes through a handle without access to the data": [
+      ops.READ,
+      async () => {
+        const { handle = null } = await other.openFile("d/f", { desiredAccess: access.writeAttributes });
+        await byOther({ setInfo: { handle, basic: { attributes: 1 } } });
+      },
+    ],
   };
   for (const [name, [mode, conflict]] of Object.entries(CONFLICTS))
     it(`${name} waits for the return`, async () => {
