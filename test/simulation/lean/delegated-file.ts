@@ -51,7 +51,7 @@ export class DelegatedFile {
         const { stateid } = this.held;
         this.held = null;
         await mount.ask(fh, ops.delegreturn(stateid));
-      } else if (this.isWanted) await this.read(fh);
+      } else if (this.isWanted && this.held === null) await this.read(fh);
       else if (world.sim.nowUs > renewUs) {
         await mount.ask(fh, ops.getfh);
         renewUs = world.sim.nowUs + RENEW_US;

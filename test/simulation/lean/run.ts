@@ -160,7 +160,11 @@ class LeanRun {
 
   private unwell(): string[] {
     // A node without clients takes seconds to notice that its mount is broken.
-    const isWell = (node: LeanNode) => node.serves && !this.world.fences.hostOf(node).used.isBroken;
+    const hasMount = (node: LeanNode) => !this.world.fences.hostOf(node).used.isBroken;
+    // The last fsync of a slow disk outlasts its fault.
+    const lags = this.members.flatMap(({ replica }) => replica?.health().lags ?? []);
+    const follows = (node: LeanNode) => !lags.some(({ name, fault }) => name === node.name && fault !== null);
+    const isWell = (node: LeanNode) => node.serves && hasMount(node) && follows(node);
     const idle = this.members.filter((node) => !isWell(node)).map(({ name }) => `${name} does not serve`);
     return this.world.outages.count > 0 ? [...idle, "a fault is in effect"] : idle;
   }
