@@ -150,8 +150,8 @@ function addControl() {
     // `holdfast install` runs useradd, and its unit /bin/kill.
     Depends: `${libraries()}, passwd, procps`,
     // keepalived does not start without a configuration.
-    Recommends: "keepalived, curl",
-    Suggests: "ceph-fuse, ceph-common, glusterfs-server, iproute2, nftables, winbind, libgssapi-krb5-2",
+    Recommends: "keepalived, curl, nftables",
+    Suggests: "ceph-fuse, ceph-common, glusterfs-server, iproute2, winbind, libgssapi-krb5-2",
     Section: "net",
     Priority: "optional",
     Description: [

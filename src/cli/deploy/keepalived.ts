@@ -32,11 +32,11 @@ export function keepalivedConf(plan: Plan, host: PlannedHost, data: string): str
     ? `${SOURCE}${vrrpAddress(host)}\n\tunicast_peer {\n${peers.join("")}\t}\n`
     : "";
   const [addresses, ids] = [[plan.virtualIp ?? ""].flat(), vrrpIds(plan)];
-  const forAddress = (text: string, i: number) =>
-    withLine(withLine(text, ADDRESS, addresses[i] ?? ""), ID, String(ids[i])).replaceAll(
-      PRIORITY_FILE,
-      priorityFile(virtualAddresses(plan)[i] ?? ""),
-    );
+  const forAddress = (text: string, i: number) => {
+    const address = virtualAddresses(plan)[i] ?? "";
+    const own = withLine(withLine(text, ADDRESS, addresses[i] ?? ""), ID, String(ids[i]));
+    return withLine(own, "$GUARDED=", address).replaceAll(PRIORITY_FILE, priorityFile(address));
+  };
   let text = template(KEEPALIVED_CONF).replace(UNICAST, unicast);
   text = withLine(withLine(text, "$HEALTH=", endpoint(host.address, plan.ports.http)), "$DATA=", data);
   if (addresses.length === 1) return forAddress(text, 0);

@@ -1,15 +1,21 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
+import { connect } from "node:net";
+import type { Readable } from "node:stream";
 import { CLIENT_VIRTUAL_IPS } from "../../lab/addresses.js";
 import { virtualIpsOf } from "../../lab/keepalived.js";
 import { useLab } from "../../lab/mocha.js";
 import { WITHIN_MS } from "../../lab/processes.js";
-import { itInSoak } from "../../soak.js";
+import { itInSoak, repeats } from "../../soak.js";
 import { until } from "../../until.js";
+import { pause } from "../bad-month/events.js";
 import { EVEN, Scene } from "./scene.js";
 
 /** A PUT takes several commits, and waits for an election if the victim has led. */
 const BYSTANDER_MS_MAX = { smb: 2_000, nfs: 2_000, dav: 3_000 };
+const SINK_PORT = 9_000;
+const PAUSE_MS = 3_000;
 const WITHOUT_N3 = { n1: 3, n2: 3, n3: 0 };
 
 // The faults strike n3, which has the highest address and so wins a tie in VRRP.
@@ -92,6 +98,34 @@ describe("six virtual IPs in a network for clients, with the default lease", fun
       },
     ),
   );
+
+  // It claims their addresses for some milliseconds, so only a busy connection meets that.
+  it("a host that wakes up resets no connection to another host", async () => {
+    const others = ["n1", "n2"].map((name) => lab().node(name).host);
+    const sink = `net.createServer((socket) => socket.resume()).listen(${SINK_PORT}, () => console.log())`;
+    for (const host of others)
+      await once(host.spawn([lab().network.node, "-e", sink]).stdout as Readable, "data");
+    const errors: string[] = [];
+    const sockets = (await Promise.all(others.map(virtualIpsOf)))
+      .flat()
+      .map((host) =>
+        connect({ host, port: SINK_PORT, noDelay: true }).on("error", ({ message }) =>
+          errors.push(`${host}: ${message}`),
+        ),
+      );
+    const sending = setInterval(() => sockets.forEach((socket) => socket.write("x")), 2);
+    try {
+      for (let i = 0; i < repeats(1, 8); i++)
+        await through(
+          () => pause(victim(), PAUSE_MS),
+          async () => {},
+        );
+    } finally {
+      clearInterval(sending);
+      for (const socket of sockets) socket.destroy();
+    }
+    assert.deepEqual(errors, []);
+  });
 
   it("no handle, lock or byte is lost", () => scene.assertNothingLost());
 });
