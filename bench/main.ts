@@ -14,7 +14,7 @@ import { startHoldfast } from "./holdfast-cluster.js";
 import { handleLoad } from "./handle-load.js";
 import { h2Load, keyServer, PLACES, type Plan, streamLoad, unaryLoad } from "./holdfast-load.js";
 import { publish } from "./markdown.js";
-import { machine, print, tables } from "./report.js";
+import { machine, print, throughputTable } from "./report.js";
 import { inTurns, type Series } from "./turns.js";
 
 const { values } = parseArgs({
@@ -50,7 +50,7 @@ try {
       values.json,
       `${JSON.stringify({ schemaVersion: 1, machine: where, seconds: plan.seconds, rows }, null, 2)}\n`,
     );
-  publish("operations", [[`Rounds: ${values.rounds}, of ${plan.seconds} s each.`], ...tables(rows)]);
+  publish("operations", [[`Rounds: ${values.rounds}, of ${plan.seconds} s each.`], throughputTable(rows)]);
   if (profile !== null) console.log(`CPU profiles of the nodes are in ${profile}`);
   process.exitCode = rows.some((row) => row.errors > 0) ? 1 : 0;
 } catch (error) {

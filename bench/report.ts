@@ -45,8 +45,8 @@ export function machineText({ cores, cpu, memoryGb, node, kernel, build }: Machi
 /** In flight. */
 const LEVELS = [1, 16, 64, 256];
 
-/** The tables of docs/reference/benchmarks.md that can be made from what was measured. */
-export function tables(rows: readonly Row[]): string[][] {
+/** The table of docs/reference/benchmarks.md. */
+export function throughputTable(rows: readonly Row[]): string[] {
   const find = (target: string, operation: string, inFlight: number) =>
     rows.find(
       (row) => row.target === target && row.operation.includes(operation) && row.inFlight === inFlight,
@@ -56,11 +56,6 @@ export function tables(rows: readonly Row[]): string[][] {
     if (ours === undefined || etcd === undefined) return [];
     const rates = [etcd, ours].map((row) => figure(row.opsPerSecond, "ops/s"));
     return [[what, ...rates, spread(ratios(ratesOf(ours), ratesOf(etcd)))]];
-  };
-  const latency = (what: string, row: Row | undefined): string[][] => {
-    const samples = row?.samples;
-    if (samples === undefined) return [];
-    return [[what, ...[0.5, 0.99, 0.999, 1].map((share) => figure(samples.percentile(share), "ms"))]];
   };
   const throughputs = LEVELS.flatMap((level) => [
     ...compare(
@@ -77,23 +72,7 @@ export function tables(rows: readonly Row[]): string[][] {
       );
     }),
   ]);
-  const latencies = [
-    ...LEVELS.flatMap((level) => [
-      ...latency(`Holdfast, client library, ${level} in flight`, find("holdfast", "stream", level)),
-      ...latency(`etcd, client library, ${level} in flight`, find("etcd", "grpc-js", level)),
-      ...latency(`Holdfast, h2load, ${level} in flight`, find("holdfast", "h2load unary at leader", level)),
-      ...latency(`etcd, h2load, ${level} in flight`, find("etcd", "h2load unary at leader", level)),
-    ]),
-    ...PLACES.flatMap((place) =>
-      ["open + close", "lock + unlock"].flatMap((pair) =>
-        latency(`${pair}, session at the ${place}`, find("holdfast", `${pair}, session at ${place}`, 1)),
-      ),
-    ),
-  ];
-  return [
-    markdownTable(["throughput", "etcd", "Holdfast", "ratio"], throughputs),
-    markdownTable(["latency", "p50", "p99", "p99.9", "max"], latencies),
-  ];
+  return markdownTable(["throughput", "etcd", "Holdfast", "ratio"], throughputs);
 }
 
 /** For the terminal. */
