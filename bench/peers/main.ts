@@ -3,9 +3,12 @@
  * comma-separated: files, nfs, failover, same-hosts, ceiling, reclaim), ROUNDS (3), KILLS (of each server: 3), JSON (file for every value; those
  * of parts that do not run now are kept), LAB_KEEP=1 (keeps the logs).
  */
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { fenced } from "../../test/lab/fences.js";
 import { Lab, type LabOptions, missing } from "../../test/lab/lab.js";
+import { inMachineNetwork } from "../../test/lab/namespaces.js";
+import { installNode, NEWEST_NODE } from "../../test/package/npm.js";
 import { SHARES, startSambaOn } from "../files/in-lab.js";
 import { publish } from "../markdown.js";
 import { machine } from "../report.js";
@@ -29,6 +32,13 @@ const ON_CEPH: LabOptions = {
   shares: [...SHARES, NFS_SHARE],
   virtualIp: true,
   servesNfs: true,
+  async prepare(lab) {
+    await fenced("ceph").prepare(lab);
+    const home = join(lab.directory, "packaged-node");
+    mkdirSync(home);
+    const nodeJs = await inMachineNetwork(() => installNode(home, NEWEST_NODE));
+    for (const node of lab.nodes) node.nodeJs = nodeJs;
+  },
 };
 const ON_LOCAL_DISK: LabOptions = { storage: "local", virtualIp: true };
 
@@ -90,8 +100,9 @@ async function run(
   section: string = part,
 ): Promise<void> {
   if (!parts.has(part)) return;
+  const under = PARTS[part][0] === ON_CEPH ? ` The nodes run the packaged Node.js ${NEWEST_NODE}.` : "";
   try {
-    report(section, runs, await measure());
+    report(section, runs + under, await measure());
   } catch (error) {
     console.error(`${section} has failed: ${(error as Error).message}`);
     process.exitCode = 1;
@@ -121,7 +132,11 @@ await inLab(ON_CEPH, async (lab) => {
   ]);
   if (clusters.length > 0) say("each cluster refuses a lock that another of its nodes has granted");
   await run("files", inRounds, () => smallFiles(lab, clusters.flatMap(sharesOf), rounds));
-  const servers = [new Ganesha(lab), holdfastNfs(lab)] as const;
+  const servers = {
+    peer: new Ganesha(lab, false),
+    delegating: new Ganesha(lab, true),
+    ours: holdfastNfs(lab),
+  };
   await run("nfs", `${inRounds} ${inKills}`, () => nfs(lab, servers, rounds, kills));
   if (parts.has("failover")) await failover(lab, clusters, outcomes);
 });

@@ -18,6 +18,8 @@ import { say, secondsSince } from "./waiting.js";
 export const NFS_PROGRAMS = { ...nfsClientPrograms(), ...PERL, ...EVERYDAY_PROGRAMS, git: "git" };
 
 const FILES = 200;
+/** By then V8 has compiled the hot paths, and the nodes have finished probing their mounts. */
+const WARM_UP_FILES = 1_000;
 const AT_ONCE = 8;
 const STORAGE = "the mount alone";
 const MEGABYTES = 64;
@@ -210,29 +212,32 @@ async function pauses(
   return new Map(clients.map(({ row, longest }) => [row, longest]));
 }
 
-type Servers = readonly [NfsServer, ...NfsServer[]];
+/** `delegating` is the peer with read delegations. It runs only the programs that open their files again. */
+type Servers = Readonly<Record<"peer" | "delegating" | "ours", NfsServer>>;
 
-/** The kernel's NFS 4.1 client at each of the servers. Ratios are to the first of them. */
+/** The kernel's NFS 4.1 client at each of the servers. */
 export async function nfs(lab: Lab, servers: Servers, rounds: number, kills: number): Promise<Report> {
   const guests = await Promise.all([startNfsClient(lab.network, 1), startNfsClient(lab.network, 2)]);
   try {
-    await Promise.all(servers.map((server) => server.start()));
+    await Promise.all(Object.values(servers).map((server) => server.start()));
     return await compare(lab, guests, servers, rounds, kills);
   } finally {
     await Promise.all(guests.map(({ host }) => host.powerOff()));
-    await Promise.all(servers.map((server) => server.stop()));
+    await Promise.all(Object.values(servers).map((server) => server.stop()));
   }
 }
 
 async function compare(
   lab: Lab,
   guests: readonly [Guest, Guest],
-  servers: Servers,
+  { peer, delegating, ours }: Servers,
   rounds: number,
   kills: number,
 ): Promise<Report> {
   const [guest] = guests;
-  for (const server of servers)
+  const servers = [peer, ours];
+  const all = [peer, delegating, ours];
+  for (const server of all)
     for (const each of guests)
       await mountNfs(each, `${server.address}:${server.path}`, pointOf(server), [
         "vers=4.1",
@@ -240,7 +245,8 @@ async function compare(
       ]);
   await script(guest, `head -c ${MEGABYTES}000000 /dev/urandom >/large`);
   const files = Number(await script(guest, MAKE_TREE, `${CHECKOUT}/src/protocols`));
-  for (const server of servers) await smallFiles(lab, guest, server, "warm-up");
+  for (let done = 0; done < WARM_UP_FILES; done += FILES)
+    for (const server of servers) await smallFiles(lab, guest, server, `warm-up-${done}`, AT_ONCE);
   say("nfs: mounted and warmed up");
 
   const inRounds = async (
@@ -248,9 +254,10 @@ async function compare(
     results: Results,
     what: string,
     measure: (server: NfsServer, name: string) => Promise<Map<string, number>>,
+    measured = servers,
   ) => {
     for (let round = 0; round < count; round++)
-      for (const server of inTurn(servers, round))
+      for (const server of inTurn(measured, round))
         for (const [row, value] of await measure(server, `${what}-${round}`))
           results.add(row, server.name, value);
     say(`nfs: ${what}`);
@@ -264,13 +271,15 @@ async function compare(
   await inRounds(rounds, rates, "tree", (server, name) => sourceTree(guest, server, name, files));
   await inRounds(rounds, rates, "large", (server, name) => largeFile(lab, guest, server, name));
   await script(guests[1], PACK_INPUTS);
-  await inRounds(rounds, times, "programs", (server, name) =>
-    programTimes(guests, `${pointOf(server)}/${name}`),
+  await inRounds(
+    rounds,
+    times,
+    "programs",
+    (server, name) => programTimes(guests, `${pointOf(server)}/${name}`),
+    all,
   );
   await inRounds(kills, waits, "kills", (server, name) => pauses(lab, guests, server, name));
 
-  const [peer, ...ours] = servers;
-  const ratios = ours.map(({ name }) => rates.ratio(name, peer.name));
   return {
     paragraphs: [
       waits.table(
@@ -279,12 +288,12 @@ async function compare(
       ),
       rates.table("rate", [
         ...servers.map(({ name }) => rates.median(name)),
-        ...ratios,
+        rates.ratio(ours.name, peer.name),
         rates.median(STORAGE),
       ]),
       times.table("time, ms", [
-        ...servers.map(({ name }) => times.median(name)),
-        ...ours.map(({ name }) => times.ratio(name, peer.name)),
+        ...all.map(({ name }) => times.median(name)),
+        times.ratio(ours.name, peer.name),
       ]),
     ],
     values: { ...waits.values, ...rates.values, ...times.values },

@@ -36,6 +36,8 @@ export class LabNode {
   environment: Readonly<Record<string, string>> = {};
   /** The directory of another build, which the node runs from its next start on. */
   program: string | undefined;
+  /** Another Node.js than the tests' own, from its next start on. */
+  nodeJs: string | undefined;
   /** True from `die` until `thaw` or `reboot`. */
   isDead = false;
   process: ChildProcess | undefined;
@@ -65,7 +67,8 @@ export class LabNode {
 
   /** Starts the node and its watchdog, unless they run. Nothing restarts them by itself. */
   start(): ChildProcess {
-    const { node, checkout } = this.network;
+    const { checkout } = this.network;
+    const node = this.nodeJs ?? this.network.node;
     if (!isAlive(this.watchdog)) {
       const command = [node, ...WATCHDOG_FLAGS, join(checkout, "bin", "holdfast-companion.js"), this.data];
       this.watchdog = this.host.daemon("companion", command, { unprivileged: true });
