@@ -65,8 +65,9 @@ async function checkSpace(exchange: Exchange, { share }: Place): Promise<void> {
     exchange.header("content-length") ?? exchange.header("x-expected-entity-length") ?? 0,
   );
   if (!(length > limits.chunkBytesMax)) return;
-  const { availableBytes } = await exchange.files.space(share);
-  if (length > (availableBytes ?? Infinity)) throw new DavError(507, "not enough free space");
+  const { totalBytes, availableBytes } = await exchange.files.space(share);
+  // Storage that reports no size, as CephFS does without a manager, is not full.
+  if (totalBytes && length > (availableBytes ?? Infinity)) throw new DavError(507, "not enough free space");
 }
 
 async function stored(

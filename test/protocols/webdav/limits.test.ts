@@ -9,6 +9,7 @@ import { OWNER_ELEMENTS_MAX } from "../../../src/protocols/webdav/lock-requests.
 import { SHARED_LOCKS_MAX } from "../../../src/protocols/webdav/locks.js";
 import { PROPERTIES_MAX } from "../../../src/protocols/webdav/properties.js";
 import { parseXml, XML_EXPANDED_MAX } from "../../../src/protocols/webdav/xml.js";
+import type { Vfs } from "../../../src/vfs/api.js";
 import { limits } from "../../../src/wire/limits.js";
 import { until } from "../../until.js";
 import { ask, hrefsIn, lock, LOCK_BODY } from "./ask.js";
@@ -21,9 +22,11 @@ describe("WebDAV at its limits", function () {
   this.timeout(60_000);
   let world: DavWorld;
   let url: string;
+  let stores: Vfs[];
 
   beforeEach(async () => {
-    world = await DavWorld.start("n1");
+    stores = [];
+    world = await DavWorld.startWith({ storage: (vfs) => (stores.push(vfs), vfs) }, "n1");
     url = `${world.nodes[0]?.url}/demo`;
     writeFileSync(join(world.share, "f"), "");
   });
@@ -35,6 +38,14 @@ describe("WebDAV at its limits", function () {
     await run(max),
     await run(max + 1),
   ];
+
+  it("free space, where the storage reports a size", async () => {
+    const putWith = (totalBytes: number) => {
+      for (const vfs of stores) vfs.space = async () => ({ totalBytes, freeBytes: 0, availableBytes: 0 });
+      return status("PUT", "f", "x".repeat(limits.chunkBytesMax + 1));
+    };
+    assert.deepEqual([await putWith(0), await putWith(2 ** 30)], [204, 507]);
+  });
 
   it("components of a path", async () => {
     const get = (depth: number) => status("GET", times(depth, () => "d").join("/"));
