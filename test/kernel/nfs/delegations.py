@@ -4,10 +4,13 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 background = ThreadPoolExecutor().submit
+# Only root may open it, and a case changes its uid.
+mountstats = open("/proc/self/mountstats", "rb", buffering=0)
 
 
 def sent(mount, *operations):
-    stats = Path("/proc/self/mountstats").read_text().split(f" {mount} ")[1]
+    mountstats.seek(0)
+    stats = mountstats.read().decode().split(f" {mount} ")[1]
     return sum(int(re.search(rf"\s{name}: (\d+)", stats)[1]) for name in operations)
 
 
