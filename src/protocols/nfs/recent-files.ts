@@ -2,20 +2,28 @@ import type { Clock } from "../../runtime/api.js";
 import { BoundedMap } from "../../runtime/bounded-map.js";
 import { limits } from "../../wire/limits.js";
 
-/** A set of files that forgets each after a time, and the oldest when it has more than a client can have delegated. */
+/**
+ * A set of files that forgets each after a time. A file is found by its id, and by any other key under which it was added. There
+ * is room for two keys of as many files as a client can have delegated.
+ */
 export class RecentFiles {
-  private readonly addedMs = new BoundedMap<string, number>(limits.nfsDelegationsPerClientMax);
+  private readonly files = new BoundedMap<string, { fileId: string; untilMs: number }>(
+    2 * limits.nfsDelegationsPerClientMax,
+  );
 
   constructor(
     private readonly clock: Clock,
     private readonly keptMs: number,
   ) {}
 
-  add(share: string, fileId: string): void {
-    this.addedMs.renew(`${share}/${fileId}`, this.clock.monotonicMs());
+  add(share: string, fileId: string, key = fileId): void {
+    const file = { fileId, untilMs: this.clock.monotonicMs() + this.keptMs };
+    for (const each of [fileId, key]) this.files.renew(`${share}/${each}`, file);
   }
 
-  has(share: string, fileId: string): boolean {
-    return this.clock.monotonicMs() - (this.addedMs.get(`${share}/${fileId}`) ?? -Infinity) < this.keptMs;
+  /** Returns the file's id. */
+  find(share: string, key: string): string | undefined {
+    const file = this.files.get(`${share}/${key}`);
+    return file && this.clock.monotonicMs() < file.untilMs ? file.fileId : undefined;
   }
 }

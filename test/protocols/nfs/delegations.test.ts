@@ -82,6 +82,17 @@ describe("NFS delegations and the back channel", () => {
     assert.deepEqual([callbacks.recalled, leases()], [[], []]);
   });
 
+  it("a client that opens by name gets one too, but not right after a recall", async () => {
+    const byName = async () => (await holder.on(directory, ops.open("f", { access: ops.READ }))).delegation;
+    assert.equal(await byName(), null);
+    const { stateid } = (await byName()) ?? assert.fail("the file is not delegated");
+    const changed = at.a.on(fh, ops.setattr({ mode: 0o644 }));
+    await pass(20);
+    await holder.on(fh, ops.delegreturn(stateid));
+    await at.world.until(changed);
+    assert.equal(await byName(), null);
+  });
+
   it("readers share a file, and none of them can write under its delegation", async () => {
     const stateid = await delegated();
     assert.ok(await asked(ops.READ, await mount("second")));

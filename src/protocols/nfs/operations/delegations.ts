@@ -1,7 +1,6 @@
 /** Granting and returning delegations (RFC 8881, 10.4). The state decides whether a file can be delegated. */
 import { LeaseBit } from "../../../wire/lease-state.js";
 import type { Compound, Operation } from "../compound.js";
-import type { ShareFile } from "../filehandles.js";
 import { delegationStateidOf, isDelegation, type Stateid, writeStateid } from "../ids.js";
 import { NfsError } from "../wire/status.js";
 import type { XdrReader, XdrWriter } from "../wire/xdr.js";
@@ -22,19 +21,20 @@ const NFS_LIMIT_SIZE = 1;
 
 /**
  * Whether an OPEN asks the state for a delegation. Its return costs a commit, which a file that is opened once would not earn.
- * Linux states no preference, and opens a file that it knows by filehandle. `current` is that file, or else the directory.
+ * Linux states no preference. `claimed` is the key of the file in `client.opened`.
  */
 export function wantsDelegation(
   { server, client }: Compound,
-  current: ShareFile,
+  share: string,
+  claimed: string,
   want: number,
   writes: boolean,
 ): boolean {
   const isAllowed = server.delegations === "all" || (server.delegations === "read" && !writes);
   if (!isAllowed || !client.canBeCalled || want >= WANT_NO_DELEG) return false;
-  const { share } = current.export;
-  if (server.clients.contended.has(share, current.fileId)) return false;
-  return want !== WANT_NO_PREFERENCE || client.opened.has(share, current.fileId);
+  const known = client.opened.find(share, claimed);
+  if (server.clients.contended.find(share, known ?? claimed) !== undefined) return false;
+  return want !== WANT_NO_PREFERENCE || known !== undefined;
 }
 
 /** open_delegation4. */

@@ -125,6 +125,8 @@ export const open: Operation = async (compound, args, result) => {
   const { share } = current.export;
   // Without its delegation, the locks that the client sends next would not have been held throughout.
   if (delegation) await account.call({ handleState: { handle: account.handleOf(share, delegation.open) } });
+  // Linux opens a known file by filehandle, but only by name once any OPEN of the mount has failed with NFS4ERR_INVAL.
+  const claimed = name === null ? current.fileId : `${current.fileId}/${name}`;
   const delegationId = () => account.newHandleId(share, compound.requestId, "delegation");
   const request: v1.IOpenRequest = {
     ...sharing,
@@ -137,7 +139,7 @@ export const open: Operation = async (compound, args, result) => {
     posix: creates ? await labelsOf(compound, current, settings) : null,
     unrecorded: true,
     nfsDelegationId:
-      !delegation && wantsDelegation(compound, current, want, !!writes) ? delegationId() : null,
+      !delegation && wantsDelegation(compound, share, claimed, want, !!writes) ? delegationId() : null,
   };
   const { reply, file } = await openOnce(compound, current, name, request).catch((thrown: unknown) => {
     throw disposition !== asked && nfsErrorOf(thrown)?.status === "NOENT" ? new NfsError("ROFS") : thrown;
@@ -156,7 +158,7 @@ export const open: Operation = async (compound, args, result) => {
   }
   const notifies = compound.sequence?.session.backChannel ? OPEN4_RESULT_MAY_NOTIFY_LOCK : 0;
   writeBitmap(result.u32(OPEN4_RESULT_LOCKTYPE_POSIX | OPEN4_RESULT_PRESERVE_UNLINKED | notifies), bits);
-  if (!isNew) compound.client.opened.add(share, file.fileId);
+  if (!isNew) compound.client.opened.add(share, file.fileId, claimed);
   if (!reply.nfsDelegation) return writeNoDelegation(result, want);
   writeDelegation(result, delegationId(), reply.nfsDelegation);
   compound.client.recalls.changed();
