@@ -101,6 +101,8 @@ describe("six virtual IPs in a network for clients, with the default lease", fun
 
   // It claims their addresses for some milliseconds, so only a busy connection meets that.
   it("a host that wakes up resets no connection to another host", async () => {
+    const tables = await victim().must(["nft", "list", "tables"]);
+    for (const address of CLIENT_VIRTUAL_IPS) assert.ok(tables.includes(`holdfast-${address}`), tables);
     const others = ["n1", "n2"].map((name) => lab().node(name).host);
     const sink = `net.createServer((socket) => socket.resume()).listen(${SINK_PORT}, () => console.log())`;
     for (const host of others)
