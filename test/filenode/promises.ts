@@ -29,9 +29,12 @@ export const promises: Record<keyof typeof FILENODE_BUGS, () => Promise<void>> =
   async replyBeforeSync() {
     const { world: w, alice } = await world();
     const open = await alice.openFile("f");
-    await alice.write(open, 0, "acknowledged");
-    for (const seed of seedsOr(1, 19)) w.share.powerCut(new Prng([seed, 1, 2, 3]));
-    assert.equal(await alice.read(open), "acknowledged");
+    // Unsynced bytes survive some power cuts, and are stable from then on. So each cut gets a write of its own.
+    for (const seed of seedsOr(1, 19)) {
+      await alice.write(open, 0, `acknowledged ${seed}`);
+      w.share.powerCut(Prng.fromSeed(seed));
+      assert.equal(await alice.read(open), `acknowledged ${seed}`);
+    }
   },
   async noLeaseCheckBeforeReply() {
     let during = () => {};
