@@ -17,8 +17,6 @@ const ALL_STEPS = Object.keys(STEPS) as Step[];
 const RATIOS = [
   ["CA on", "durable"],
   ["CA on", "persistent"],
-  ["CA off", "durable"],
-  ["CA off", "libcephfs"],
 ] as const;
 
 /** The first client is at a follower. Of eight, the leader has two. */
