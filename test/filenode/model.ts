@@ -4,6 +4,7 @@ import { Prng } from "../../src/testing/sim/prng.js";
 import { access } from "../../src/wire/access.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
+import { parentOf } from "../../src/wire/paths.js";
 import { DEFER_MS, PLAIN } from "./early-world.js";
 import { guidOf, quiet, TestClient, type TestNode, World } from "./world.js";
 
@@ -50,6 +51,8 @@ export class Run {
   reclaimed = 0;
   /** Responses that left before one of their commands was committed. */
   deferred = 0;
+  /** The places in `told` of requests for a name in a directory that was delete pending. */
+  readonly belowDeletePending = new Set<number>();
 
   constructor(
     private readonly seed: number,
@@ -83,6 +86,8 @@ export class Run {
 
   /** Time passes only while the request waits. */
   private async ask({ client }: Player, request: v1.IFileRequest): Promise<v1.IFileResponse> {
+    if (this.isDeletePending(parentOf(request.open?.path ?? request.rename?.targetPath ?? "")))
+      this.belowDeletePending.add(this.told.length);
     const asked = client.ask(request, { request: client.requestId() });
     for (let waits = 0; ; waits++) {
       const response = await Promise.race([asked, quiet()]);
@@ -115,6 +120,13 @@ export class Run {
       );
       if (!(await this.acknowledgeBreaks()) && !this.world.catchUp()) this.world.time.advance(DEFER_MS);
     }
+  }
+
+  private isDeletePending(directory: string): boolean {
+    return this.players
+      .flatMap(({ opens }) => opens)
+      .map(({ handle }) => this.world.coordinator.state.handle(handle?.persistent ?? new Uint8Array(0)))
+      .some((record) => record?.deleteOnCloseSet && record.path?.toLowerCase() === directory.toLowerCase());
   }
 
   /** False: there were none. */
@@ -243,11 +255,14 @@ export class Run {
 
 /** Throws at the first response that differs from the model's. */
 export async function playBeside(seed: number, settings: Settings): Promise<Run> {
-  const expected = await new Run(seed, {}).play(4);
+  const model = new Run(seed, {});
+  const expected = await model.play(4);
   const run = new Run(seed, { deferMs: DEFER_MS, ...settings });
   const told = await run.play(NEWEST_LEVEL);
   // The programs part ways at the first difference.
   const end = told.findIndex((line, i) => line !== expected[i]) + 1 || told.length;
+  // Version 4 adds a name to such a directory, which `deletePendingParents` has corrected.
+  if (model.belowDeletePending.has(end - 1) && told[end - 1]?.includes(": DELETE_PENDING ")) return run;
   assert.deepEqual(told.slice(0, end), expected.slice(0, end), `SEED=${seed} RUNS=1`);
   return run;
 }
