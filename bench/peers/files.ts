@@ -69,7 +69,7 @@ export async function smallFiles(lab: Lab, samba: readonly ClusterShare[], round
   });
   const rates = shares.map(({ name }) => results.median(name));
   return {
-    paragraphs: [results.table("files/s", rates), results.table("ratio", ratios)],
+    paragraphs: [results.table("files/s", [...rates, ...ratios])],
     values: results.values,
   };
 }

@@ -26,7 +26,7 @@ describe("the figures of the manual", () => {
 
   it("give each ratio with its range", () => {
     const ratios = tables.flatMap(([head = [], , ...rows]) =>
-      rows.flatMap((row) => row.filter((_, at) => at > 0 && [head[0], head[at]].includes("ratio"))),
+      rows.flatMap((row) => row.filter((_, at) => /^ratio$| \/ /.test(head[at] ?? ""))),
     );
     assert.ok(ratios.length > 0);
     assert.deepEqual(
