@@ -70,11 +70,14 @@ function known(bugs: Bugs, ...foundBy: Finder[]): KnownBug[] {
   return Object.entries(bugs).map(([name, bug]) => ({ ...bug, name: name as BugName, foundBy }));
 }
 
+const { lockWithoutPrepare, ...otherStateBugs } = STATE_BUGS;
+
 /** All known bugs, by the part of the product that they are in. */
 export const BUGS: readonly KnownBug[] = [
   ...known(RAFT_BUGS, "core", "etcd"),
   ...known(DISK_BUGS, "core"),
-  ...known(STATE_BUGS, "cluster", "scenes"),
+  ...known(otherStateBugs, "cluster", "scenes"),
+  ...known({ lockWithoutPrepare }, "replays"),
   ...known(LEGACY_STATE_BUGS),
   ...known(COORDINATOR_BUGS, "cluster"),
   ...known(FENCE_BUGS, "fences"),

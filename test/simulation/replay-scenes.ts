@@ -8,6 +8,7 @@ import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
 
 const data = new Uint8Array(2);
+const SLOW_WRITE_US = 300_000;
 
 /** Plays these scenes alone. `failure` is the checker that objects, if one does. */
 export async function runReplayScenes(seed: number) {
@@ -19,6 +20,10 @@ export async function runReplayScenes(seed: number) {
       await scene(client);
       await client.end();
     }
+    const clients = [stage.client(), stage.client()] as const;
+    for (const client of clients) await client.come();
+    await lockBehindWrite(...clients);
+    for (const client of clients) await client.end();
   });
   try {
     await world.run();
@@ -64,4 +69,26 @@ async function replayedCreate(client: SceneClient): Promise<void> {
   setCrashHook(null);
   if (error?.code === ErrorCode.OBJECT_NAME_COLLISION)
     throw new Violation("exactly once", `a replayed create met its own file: ${error.message}`);
+}
+
+/** A write is in the kernel of its host when another client asks for a lock. The lock must not overtake it. */
+async function lockBehindWrite(writer: SceneClient, locker: SceneClient): Promise<void> {
+  const { world } = writer;
+  const path = writer.protocol.identity.name;
+  const written = (await createOwnFile(writer)).open?.handle;
+  const handle = (await locker.insist({ open: locker.create(path, v1.Disposition.OPEN) }, 0)).open?.handle;
+  const owner = writer.owner();
+  if (!written || !handle || !owner) return;
+  owner.heldWrites = { path, untilUs: world.sim.nowUs + SLOW_WRITE_US, count: 0 };
+  const writing = writer.protocol.ask({ write: { handle: written, offset: 0, data } });
+  await world.pause(SLOW_WRITE_US / 10);
+  const elements = [{ length: data.length, exclusive: true, failImmediately: true }];
+  const { error } = await locker.insist({ lock: { handle, elements } }, 0);
+  const stat = async () => (await locker.protocol.ask({ stat: { handle } })).stat?.info;
+  const before = await stat();
+  await writing;
+  const after = await stat();
+  owner.heldWrites = null;
+  if (!error && before && after && before.size !== after.size)
+    throw new Violation("locks hold for I/O", "a write changed a file under another client's exclusive lock");
 }
