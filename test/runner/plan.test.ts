@@ -102,7 +102,12 @@ describe("the plan of the tests", () => {
       jobsOf("soak", plan(files), soaking)
         .map(({ name, tier }) => `${tier} ${name}`)
         .sort(),
-      ["soak chaos/faults", "soak mutants/planted", "soak raft", "soak simulation/core"],
+      [
+        "soak chaos/faults",
+        ...[1, 2, 3, 4].map((part) => `soak mutants/planted-${part}`),
+        "soak raft",
+        "soak simulation/core",
+      ],
     );
   });
 

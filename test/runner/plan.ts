@@ -174,6 +174,9 @@ function placeOf(file: string): Omit<Job, "files"> {
   return slow;
 }
 
+/** The search for all planted bugs is long. In parts it uses both cores, and a release repeats only the part that has failed. */
+const MUTANT_PARTS = 4;
+
 /** The jobs that are no test files. */
 function programs(): Job[] {
   const program = { tier: "slow", asCaller: true, files: [] } as const;
@@ -196,7 +199,15 @@ function programs(): Job[] {
     { ...chaos, env: { SECONDS_MAX: "0", SEED: String(seedOr(1)) } },
     { ...chaos, tier: "soak", env: { SECONDS_MAX: "600" } },
     { ...mutants, env: { MUTANT: MUTANTS_IN_CI.join(",") } },
-    { ...mutants, tier: "soak", env: { MUTANT: "" } },
+    ...Array.from(
+      { length: MUTANT_PARTS },
+      (_, part): Job => ({
+        ...mutants,
+        name: `${mutants.name}-${part + 1}`,
+        tier: "soak",
+        env: { MUTANT: "", PART: `${part}/${MUTANT_PARTS}` },
+      }),
+    ),
   ];
 }
 
