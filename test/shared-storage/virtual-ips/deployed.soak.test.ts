@@ -2,7 +2,9 @@ import assert from "node:assert/strict";
 import { VIRTUAL_IP, VIRTUAL_IPS } from "../../lab/addresses.js";
 import { must, shell } from "../../lab/bare-hosts.js";
 import type { Host } from "../../lab/host.js";
+import { virtualIpsOf } from "../../lab/keepalived.js";
 import { useDeployment } from "../../lab/mocha.js";
+import { until } from "../../until.js";
 import { EVEN, type Pauses, Scene } from "./scene.js";
 
 const all = (ms: number): Pauses => ({ smb: ms, nfs: ms, dav: ms });
@@ -85,9 +87,13 @@ describe("six virtual IPs in the manual's deployment on CephFS", function () {
   it("a killed node", async () => {
     const victim = site().hosts[1] as Host;
     await measure("kill", () => victim.signal(/holdfast\.js node /, "SIGKILL"), { n1: 3, n3: 3 }, all(3_000));
-    await must(victim, "systemctl start holdfast");
+    const restart = async () => {
+      await must(victim, "systemctl start holdfast");
+      // The cluster balances by itself, at the latest two minutes after the node's return.
+      await until("n2 has an address", 180_000, async () => (await virtualIpsOf(victim)).length > 0);
+    };
+    await measure("return", restart, EVEN, MOVE);
     await site().untilHealthy();
-    await measure("balance", () => scene.holdfast("addresses balance"), EVEN, MOVE);
   });
 
   it("a dead host", async () => {
@@ -96,7 +102,11 @@ describe("six virtual IPs in the manual's deployment on CephFS", function () {
       victim.freeze();
       return victim.cable("down");
     };
+    // The lock at the first address is from the time when that was the only one, so it does not follow the address.
+    const bystanders = VIRTUAL_IPS.slice(1).filter((address) => holders.get(address) !== victim.name);
     await measure("dead host", die, { n2: 3, n3: 3 }, all(8_000), { ...UNMOVED, dav: 8_000 });
+    const { dav } = scene.pausesAt((address) => bystanders.includes(address));
+    if (dav > UNMOVED.dav) late.push(`dead host, WebDAV locks at the other hosts: ${dav} ms`);
   });
 
   it("no handle, lock or byte is lost", () => scene.assertNothingLost());
