@@ -6,7 +6,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { hex } from "../../wire/format.js";
 import { auditFile } from "./audit.js";
 import { type Copy, copyTree, copyWhole } from "./copy.js";
-import { DavError, NoResponse } from "./errors.js";
+import { DavError, NoResponse, statusOf } from "./errors.js";
 import type { Exchange } from "./exchange.js";
 import type { Info } from "./files.js";
 import { type Failure, failuresXml } from "./multistatus.js";
@@ -184,6 +184,8 @@ async function removeCopied(
 
 /** Characters of its name that a displaced file keeps: with the suffix they fit the limit of a name. */
 const NAME_KEPT = 50;
+/** A rename fails with these if another client has moved, taken or opened one of its two names. */
+const BY_OTHER_CLIENT = new Set([404, 412, 423]);
 
 /**
  * Runs `fill` with the destination free. What stood there has another name meanwhile, and gets its own back if `fill` fails: only
@@ -211,7 +213,13 @@ async function inPlaceOf<T>(
       if (error instanceof NoResponse) throw error;
       if (why instanceof NoResponse) throw why;
       const href = urls.href(aside, displaced.directory ?? false);
-      throw new DavError(500, `${(error as Error).message}; what was to be replaced is now at ${href}`);
+      const isConflict = why instanceof HoldfastError && BY_OTHER_CLIENT.has(statusOf(why));
+      // "failed" would tell the audit log's reader that nothing has changed.
+      exchange.outcome = { result: "unknown" };
+      throw new DavError(
+        isConflict ? 409 : 500,
+        `${(error as Error).message}; what was to be replaced is now at ${href}`,
+      );
     });
     if (hasProperties) await server.properties.move(aside, to);
     throw error;

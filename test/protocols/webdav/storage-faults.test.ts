@@ -106,6 +106,41 @@ describe("WebDAV when the storage refuses, fails or hangs", () => {
     assert.equal((await to("GET", "b")).body, "old");
   });
 
+  const failure = (code: string) => fileError(Object.assign(new Error(code), { code }), "the call");
+  const asideOf = (name: string) =>
+    readdirSync(world.share).find((each) => each.startsWith(`${name}.replaced-`));
+  const hindrances: [what: string, status: number, hinder: () => Promise<unknown> | void][] = [
+    ["another client has filled its name", 409, () => to("PUT", "target/theirs", { body: "new" })],
+    [
+      "another client has locked a file in it",
+      409,
+      () => to("LOCK", `${asideOf("target")}/kept`, { body: LOCK_BODY }),
+    ],
+    [
+      "the storage renames no more",
+      500,
+      () => {
+        fault = (call) => (call === "rename" ? Promise.reject(failure("EROFS")) : undefined);
+      },
+    ],
+  ];
+  for (const [what, expected, hinder] of hindrances)
+    it(`says with ${expected} where the destination of a failed copy is, if ${what}`, async () => {
+      await start();
+      mkdirSync(join(world.share, "target"));
+      writeFileSync(join(world.share, "target", "kept"), "kept");
+      fault = async (call, path) => {
+        if (call !== "names" || path !== "box" || !asideOf("target")) return;
+        fault = () => {};
+        await hinder();
+        throw failure("EACCES");
+      };
+      const { status, body } = await to("COPY", "box", { headers: { destination: "/demo/target" } });
+      assert.equal(status, expected, body);
+      assert.ok(body.endsWith(`is now at /demo/${asideOf("target")}/\n`), body);
+      assert.equal((await to("GET", `${asideOf("target")}/kept`)).body, "kept");
+    });
+
   for (const code of [ErrorCode.FILE_NOT_AVAILABLE, ErrorCode.SHARE_UNAVAILABLE, ErrorCode.LEASE_LOST]) {
     const fail = () => {
       throw new HoldfastError(code, "the mount is gone");
