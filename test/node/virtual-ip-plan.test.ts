@@ -34,8 +34,16 @@ function cluster({ level = NEWEST_LEVEL, balancesItself = false, started = NODES
     await planner.review();
     return SIX.map((address) => new AddressPlan(world.machine).nodeOf(address).slice(1) || "-").join("");
   };
+  /** The same, just before and after the time that a node gets to finish its start. */
+  const aroundStart = async () => {
+    await spread();
+    world.nowMs += 4_999;
+    const before = await spread();
+    world.nowMs += 1;
+    return [before, await spread()];
+  };
   for (const name of started) start(name);
-  return { world, planner, start, stop, spread };
+  return { world, planner, start, stop, spread, aroundStart };
 }
 
 describe("the plan of several virtual IPs", () => {
@@ -75,28 +83,30 @@ describe("the plan of several virtual IPs", () => {
       assert.equal(await spread(), balancesItself ? "121323" : "223323");
     });
 
-  it("spreads them at once when most nodes were down, and then leaves an operator's move alone", async () => {
-    const { planner, start, stop, spread } = cluster();
+  it("spreads them over started nodes when most were down, and then leaves an operator's move alone", async () => {
+    const { planner, start, stop, spread, aroundStart } = cluster();
     await spread();
     for (const node of ["n2", "n3"]) stop(node);
     assert.equal(await spread(), "111111");
     start("n2");
-    assert.equal(await spread(), "222111");
+    assert.deepEqual(await aroundStart(), ["111111", "222111"]);
     start("n3");
-    assert.deepEqual([await spread(), await spread()], ["322311", "322311"]);
+    assert.deepEqual(await aroundStart(), ["222111", "322311"]);
+    assert.equal(await spread(), "322311");
     await planner.move({ address: "192.0.2.10", to: "n2" }, Infinity);
     assert.equal(await spread(), "222311");
   });
 
-  it("spreads them at once when no node has stayed up", async () => {
-    const { start, stop, spread } = cluster();
+  it("spreads them over started nodes when none has stayed up", async () => {
+    const { start, stop, spread, aroundStart } = cluster();
     for (const node of NODES) {
       await spread();
       stop(node);
       await spread();
       start(node);
     }
-    assert.equal((await spread()).split("").sort().join(""), "112233");
+    const sorted = (await aroundStart()).map((nodes) => nodes.split("").sort().join(""));
+    assert.deepEqual(sorted, ["111222", "112233"]);
   });
 
   it("leaves a cordoned node, unless all are cordoned", async () => {

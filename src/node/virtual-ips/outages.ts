@@ -3,6 +3,8 @@ import type { AddressPlan } from "./plan.js";
 
 /** Nodes that return within this time have suffered the same outage. */
 const RETURN_MS = 120_000;
+/** A node registers before it serves clients. Those of an address that moved to it then would wait for the rest of its start. */
+const STARTING_MS = 5_000;
 
 type Name = v1.INodeRecord["name"];
 type Nodes = Pick<AddressPlan, "nodes" | "up">;
@@ -12,8 +14,8 @@ type Nodes = Pick<AddressPlan, "nodes" | "up">;
  * The log has no entry for an outage. It shows that most nodes were down, or that none of those that are up has stayed up.
  */
 export class Outages {
-  /** Set at each such return. The planner clears it. */
-  isSpreadDue = false;
+  /** When the addresses are to be spread. Each such return sets it, and the planner clears it. */
+  spreadAtMs = Infinity;
   private readonly incarnations: Map<Name, number>;
   private readonly returnedMs = new Map<Name, number>();
   private mostDownMs = -Infinity;
@@ -31,7 +33,8 @@ export class Outages {
     if (returned.length === 0) return;
     for (const { name } of returned) this.returnedMs.set(name, nowMs);
     const isRecent = (ms = -Infinity) => nowMs - ms < RETURN_MS;
-    this.isSpreadDue =
+    const wasOutage =
       isRecent(this.mostDownMs) || up.every(({ name }) => isRecent(this.returnedMs.get(name)));
+    this.spreadAtMs = wasOutage ? nowMs + STARTING_MS : Infinity;
   }
 }

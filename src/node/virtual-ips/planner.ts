@@ -39,12 +39,13 @@ export class AddressPlanner {
     if (!supports(replica.state.cluster(), "virtualIpPlan")) return;
     const plan = this.plan();
     const balancing = plan.balance();
+    const nowMs = this.clock.monotonicMs();
     if (JSON.stringify(balancing) !== this.imbalance.moves)
-      this.imbalance = { moves: JSON.stringify(balancing), sinceMs: this.clock.monotonicMs() };
-    this.outages.observe(plan, this.clock.monotonicMs());
-    if (balancing.length === 0) this.outages.isSpreadDue = false;
+      this.imbalance = { moves: JSON.stringify(balancing), sinceMs: nowMs };
+    this.outages.observe(plan, nowMs);
+    if (balancing.length === 0) this.outages.spreadAtMs = Infinity;
     const moves =
-      this.outages.isSpreadDue || (this.balancesItself && this.hasLastingImbalance)
+      nowMs >= this.outages.spreadAtMs || (this.balancesItself && this.hasLastingImbalance)
         ? balancing
         : plan.repairs();
     if (moves.length === 0 || !replica.leader().ready || this.isProposing) return;
