@@ -34,6 +34,8 @@ export type Finder =
   | "damaged"
   | "scenes"
   | "replays"
+  | "directoryLeases"
+  | "puts"
   | "fences"
   | "lean"
   | "leanAppends"
@@ -66,18 +68,26 @@ export interface KnownBug extends Bug {
   readonly foundBy: readonly Finder[];
 }
 
-function known(bugs: Bugs, ...foundBy: Finder[]): KnownBug[] {
-  return Object.entries(bugs).map(([name, bug]) => ({ ...bug, name: name as BugName, foundBy }));
-}
+/** These need a situation that the other finders of their kind reach too seldom. */
+const OWN_FINDERS: Partial<Record<BugName, Finder[]>> = {
+  lockWithoutPrepare: ["replays"],
+  directoryLeaseKept: ["directoryLeases"],
+  directoryLeaseOfSizes: ["directoryLeases"],
+  directoryLeasedForWriting: ["directoryLeases"],
+  parentKeyIgnored: ["directoryLeases"],
+  putPiecewise: ["puts"],
+};
 
-const { lockWithoutPrepare, ...otherStateBugs } = STATE_BUGS;
+function known(bugs: Bugs, ...foundBy: Finder[]): KnownBug[] {
+  const entries = Object.entries(bugs) as [BugName, Bug][];
+  return entries.map(([name, bug]) => ({ ...bug, name, foundBy: OWN_FINDERS[name] ?? foundBy }));
+}
 
 /** All known bugs, by the part of the product that they are in. */
 export const BUGS: readonly KnownBug[] = [
   ...known(RAFT_BUGS, "core", "etcd"),
   ...known(DISK_BUGS, "core"),
-  ...known(otherStateBugs, "cluster", "scenes"),
-  ...known({ lockWithoutPrepare }, "replays"),
+  ...known(STATE_BUGS, "cluster", "scenes"),
   ...known(LEGACY_STATE_BUGS),
   ...known(COORDINATOR_BUGS, "cluster"),
   ...known(FENCE_BUGS, "fences"),

@@ -1,8 +1,7 @@
 /** Replayed and overtaken requests. Random clients send them at the decisive moment too seldom to find a planted bug. */
 import { setCrashHook } from "../../src/filenode/crash-points.js";
-import { ClusterWorld } from "../../src/testing/cluster-world/cluster-world.js";
-import { soloScenes } from "../../src/testing/cluster-world/scenes.js";
 import type { SceneClient } from "../../src/testing/cluster-world/scene-client.js";
+import type { Stage } from "../../src/testing/cluster-world/storage-scenes.js";
 import { Violation } from "../../src/testing/sim/simulation.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
@@ -10,30 +9,17 @@ import { v1 } from "../../src/wire/index.js";
 const data = new Uint8Array(2);
 const SLOW_WRITE_US = 300_000;
 
-/** Plays these scenes alone. `failure` is the checker that objects, if one does. */
-export async function runReplayScenes(seed: number) {
-  const world = new ClusterWorld(seed, true);
-  soloScenes.set(world, async (stage) => {
-    for (const scene of [overtakenWrites, replayedCreate]) {
-      const client = stage.client();
-      await client.come();
-      await scene(client);
-      await client.end();
-    }
-    const clients = [stage.client(), stage.client()] as const;
-    for (const client of clients) await client.come();
-    await lockBehindWrite(...clients);
-    for (const client of clients) await client.end();
-  });
-  try {
-    await world.run();
-    return { seed, failure: null };
-  } catch (error) {
-    const { name, message } = error as Error;
-    return { seed, failure: { checker: error instanceof Violation ? error.checker : name, message } };
-  } finally {
-    world.population.end();
+export async function replayScenes(stage: Stage): Promise<void> {
+  for (const scene of [overtakenWrites, replayedCreate]) {
+    const client = stage.client();
+    await client.come();
+    await scene(client);
+    await client.end();
   }
+  const clients = [stage.client(), stage.client()] as const;
+  for (const client of clients) await client.come();
+  await lockBehindWrite(...clients);
+  for (const client of clients) await client.end();
 }
 
 const createOwnFile = (client: SceneClient) =>

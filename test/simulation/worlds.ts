@@ -11,9 +11,12 @@ import {
   runCluster,
   SCENE_SITUATIONS,
 } from "../../src/testing/cluster-world/index.js";
+import { directoryLeases } from "../../src/testing/cluster-world/directory-scene.js";
+import { contentsPut } from "../../src/testing/cluster-world/put-scene.js";
 import type { RunReport } from "../../src/testing/run-report.js";
 import { LEAN_SITUATIONS, runLean } from "./lean/run.js";
-import { runReplayScenes } from "./replay-scenes.js";
+import { replayScenes } from "./replay-scenes.js";
+import { soloWorld } from "./solo-scenes.js";
 
 /** A world that seeds can be run in. */
 export interface World {
@@ -123,7 +126,10 @@ export const HUNTS = {
   cluster: clusterWorld,
   damaged: damaged(clusterWorld),
   scenes: sceneWorld,
-  replays: { name: "replays", run: runReplayScenes },
+  replays: soloWorld("replays", replayScenes),
+  // A run of all scenes mostly ends before it comes to these two.
+  directoryLeases: soloWorld("directory leases", directoryLeases),
+  puts: soloWorld("puts", contentsPut),
   fences: fenceWorld,
   lean: leanWorld,
   leanAppends: { name: "lean appends", run: (seed: number) => runLean(seed, null, true) },
