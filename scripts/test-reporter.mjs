@@ -6,6 +6,8 @@ import mocha from "mocha";
 const { Base } = mocha.reporters;
 const SLOW_FILE_MS = 2_000;
 const SUMMARY_MAX = 400;
+/** A failed test may leave a client behind, which would keep the process alive until the job's time limit. */
+const EXIT_AFTER_FAILURE_MS = 2_000;
 /** See `itInSoak` in test/soak.ts. */
 const SOAK_ONLY = " (soak only)";
 
@@ -44,6 +46,7 @@ export default class CountingReporter extends Base {
         for (const [file, ms] of slowest) console.log(`   ${file}: ${(ms / 1000).toFixed(1)} s`);
       const report = { passes: this.stats.passes, failed, skipped };
       writeFileSync(process.env.HOLDFAST_TEST_REPORT, JSON.stringify(report));
+      if (failed.length > 0) setTimeout(() => process.exit(1), EXIT_AFTER_FAILURE_MS).unref();
     });
   }
 }

@@ -53,6 +53,13 @@ describe("a job of the test runner", function () {
     assert.deepEqual(after.failed, ["ended badly after its last test (SIGKILL)"]);
   });
 
+  it("ends although a failed test has left a timer behind", async () => {
+    const { failed } = await run(
+      'it("leaks", () => { setInterval(() => {}, 100); throw new Error("no"); });',
+    );
+    assert.deepEqual(failed, ["leaks: no"]);
+  });
+
   it("ends at its time limit", async () => {
     const ending = await runProcess(["sleep", "600"], { limitMs: 50, idle: false });
     assert.deepEqual([ending.ok, ending.how], [false, "time limit of 0.05 s"]);
