@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { askAny, askInTurn } from "../../src/admin/ask.js";
-import type { Handle, ResumeKeys, Session } from "../../src/client/index.js";
+import type { Handle, HoldfastError, ResumeKeys, Session } from "../../src/client/index.js";
 import type { v1 } from "../../src/wire/index.js";
 import { until } from "../until.js";
 
@@ -90,9 +90,17 @@ export class Work {
   private async waiting(n: number, one: Session, two: Session): Promise<void> {
     const path = this.path(`wanted-${n}`);
     const holder = await one.open(path, { disposition: "create" });
-    const waiter = await two.open(path);
+    let waiter = await two.open(path);
     await holder.lock(RANGE);
-    await assert.rejects(waiter.lock(RANGE, { deadlineMs: SHORT_MS }));
+    const code = await waiter.lock(RANGE, { deadlineMs: SHORT_MS }).then(
+      () => assert.fail("the range was granted twice"),
+      (error: HoldfastError) => error.code,
+    );
+    // That request may still be granted, and the handle would then wait for its own lock.
+    if (code === this.library.ErrorCode.OUTCOME_UNKNOWN) {
+      await waiter.close();
+      waiter = await two.open(path);
+    }
     const granted = waiter.lock(RANGE, { deadlineMs: CALL_MS });
     await holder.unlock(RANGE);
     await granted;
