@@ -149,6 +149,8 @@ const FEATURES = {
   locksOrderEffects: 12,
   /** A lease is granted behind a write barrier. */
   leaseBarriers: 12,
+  /** The open of a POSIX session closes none that its client has connected to since it asked. */
+  lateSessionOpens: 12,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -139,6 +139,26 @@ describe("POSIX sessions (semantics.md P1 to P3)", () => {
       await b.must(lockOf(theirs, "p", 0, 1));
     });
 
+    it("outlives an open that its client has given up, and that is committed late", async () => {
+      const inner = world.coordinator.client();
+      let commit = () => {};
+      const delayed = new Promise<void>((resolve) => (commit = resolve));
+      const execute: typeof inner.execute = async (command, ...more) => {
+        if (command.openSession) await delayed;
+        return inner.execute(command, ...more);
+      };
+      const slow = await world.start("n4", { coordinator: { ...inner, execute } });
+      const givenUp = new PosixClient(7).askForSession(slow);
+      await quiet();
+      const client = await new PosixClient(7).open(n2);
+      await client.must(lockOf(await client.openFile("f"), "p", 0, 0));
+      commit();
+      assert.equal((await givenUp).error?.code, ErrorCode.NOT_READY);
+      await b.refused(ErrorCode.LOCK_NOT_GRANTED, lockOf(await b.openFile("f"), "p", 0, 1));
+      await new PosixClient(7).open(slow);
+      assert.equal(sessionOf(client), undefined, "a reboot still ends it");
+    });
+
     it("while absent holds nobody off, and keeps locks and share mode as long as the session lives", async () => {
       const open = await a.openFile("f", { timeoutMs: 1_000, shareMode: { read: true, write: true } });
       await a.must(lockOf(open, "p", 0, 1));

@@ -50,6 +50,7 @@ export async function openSession(
     ...(peer.singleCalls && core.has("unarySessions") ? { singleCalls: true } : {}),
     ...(request.oneAddress && core.has("oneAddressSessions") ? { oneAddress: true } : {}),
     ...(posix ? { posix: true } : {}),
+    ...(posix && core.has("lateSessionOpens") ? { connectedBy: core.revision } : {}),
     ...(request.sessionId ? { sessionId: position(request.sessionId, "session id") } : {}),
     ...(login !== "" && core.has("sessionLogins") ? { login } : {}),
     resumeToken,

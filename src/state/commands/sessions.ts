@@ -66,6 +66,10 @@ export function openSession(tx: Tx, command: Decoded<v1.IOpenSession>): v1.IComm
   if (taken !== null) return taken;
   const replaced = lineage(tx, command);
   const rebooted = beforeReboot(tx, command);
+  if (isLate(tx, command, rebooted))
+    return fail(ErrorCode.NOT_READY, "the client has connected since this request came", {
+      retryAfterMs: 20,
+    });
   const ending =
     endFirst(tx, rebooted, null) ??
     (command.previousEndsFirst ? endFirst(tx, replaced, command.previousSessionId) : null);
@@ -150,6 +154,16 @@ function beforeReboot(tx: Tx, { posix, clientGuid, principal }: Decoded<v1.IOpen
   return tx.store.sessions
     .ofClient(idOf(clientGuid))
     .filter(({ r, isOver }) => r.posix && r.principal === principal && !isOver);
+}
+
+/**
+ * An open that its client has given up can be committed after the next one, and must not pass for a reboot. A client that really
+ * has rebooted, and has asked at a node that lags, still waits for the response and asks again.
+ */
+function isLate(tx: Tx, { connectedBy }: Decoded<v1.IOpenSession>, sessions: readonly SessionRow[]): boolean {
+  return (
+    tx.has("lateSessionOpens") && sessions.some(({ r }) => r.connectedRevision > (connectedBy ?? Infinity))
+  );
 }
 
 function endRebooted(tx: Tx, session: SessionRow): void {
