@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
+import { LATE_INTERIM_AFTER_MS } from "../../../src/protocols/smb/compound.js";
 import {
   type Command,
+  SMB2_CLOSE,
   SMB2_CREATE,
   SMB2_ECHO,
   SMB2_FLAGS_RELATED_OPERATIONS,
@@ -55,7 +57,7 @@ async function say(
       place,
       texts.map((text) => requestOf(text, files)),
     );
-    const interim = anna.interim.length;
+    const [interim, breaks] = [anna.interim.length, anna.notices.length];
     let responses: Response[] | null = null;
     void anna.ask(...asked).then((given) => {
       responses = given;
@@ -65,7 +67,11 @@ async function say(
       }
     });
     await quiet();
-    if (responses === null && anna.interim.length === interim) world.time.advance(25);
+    if (responses === null && anna.interim.length === interim) {
+      // A CLOSE that deletes waits for a lease break, which this client never acknowledges. It goes asynchronous late.
+      const closeWaits = anna.notices.length > breaks && asked.some(({ command }) => command === SMB2_CLOSE);
+      world.time.advance(closeWaits ? LATE_INTERIM_AFTER_MS : 25);
+    }
     await quiet();
     assert.ok(
       responses !== null || anna.interim.length > interim,
