@@ -14,6 +14,7 @@ import { consent } from "../ask.js";
 import { EXIT } from "../exit-codes.js";
 import { printListing, type Column } from "../output.js";
 import { collectStatus } from "../../admin/status.js";
+import { HoldfastError } from "../../wire/errors.js";
 import { limits } from "../../wire/limits.js";
 import { usersDiffer } from "./status.js";
 
@@ -167,14 +168,20 @@ function summed(what: string, pauses: readonly number[], budgetMs: number, withi
 
 /** A second node must not be killed while the first is away: that would take the quorum, not measure a failover. */
 async function allWell(context: CliContext): Promise<void> {
+  let problems: string[] = [];
   await pollUntil(
     "every node is healthy, before one is killed",
     WELL_WITHIN_MS,
     "start the nodes that are down (holdfast up --restart does so automatically), see holdfast status",
     async () => {
       const rows = await collectStatus(context);
-      return rows.every((row) => row.error === null && row.health === "ok") ? true : undefined;
+      problems = rows
+        .filter(({ health }) => health !== "ok")
+        .map(({ node, health, error, errors }) => `${node} is ${health}: ${error ?? errors.join(", ")}`);
+      return problems.length === 0 ? true : undefined;
     },
     WELL_LOOK_MS,
-  );
+  ).catch(({ code, message, extras }: HoldfastError) => {
+    throw new HoldfastError(code, [message, ...problems].join("; "), extras);
+  });
 }
