@@ -109,6 +109,20 @@ describe("the plan of several virtual IPs", () => {
     assert.deepEqual(sorted, ["111222", "112233"]);
   });
 
+  it("gives none to a node that keeps failing after an outage, until it has stayed up", async () => {
+    const { world, start, stop, spread, aroundStart } = cluster({ balancesItself: true });
+    for (const node of ["n2", "n3"]) stop(node);
+    await spread();
+    for (const node of ["n2", "n3"]) start(node);
+    assert.match((await aroundStart()).join(" "), /^1{6} .*2/);
+    stop("n2");
+    const without = await spread();
+    start("n2");
+    assert.deepEqual(await aroundStart(), [without, without]);
+    world.nowMs += 120_000;
+    assert.equal((await spread()).split("").sort().join(""), "112233");
+  });
+
   it("leaves a cordoned node, unless all are cordoned", async () => {
     const { world, stop, spread } = cluster();
     await spread();

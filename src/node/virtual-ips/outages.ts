@@ -31,10 +31,12 @@ export class Outages {
     );
     for (const { name, incarnation } of nodes) this.incarnations.set(name, incarnation ?? 0);
     if (returned.length === 0) return;
-    for (const { name } of returned) this.returnedMs.set(name, nowMs);
     const isRecent = (ms = -Infinity) => nowMs - ms < RETURN_MS;
+    // A node that has returned before keeps failing, and would interrupt the clients of its addresses each time.
+    const keepsFailing = returned.some(({ name }) => isRecent(this.returnedMs.get(name)));
+    for (const { name } of returned) this.returnedMs.set(name, nowMs);
     const wasOutage =
       isRecent(this.mostDownMs) || up.every(({ name }) => isRecent(this.returnedMs.get(name)));
-    this.spreadAtMs = wasOutage ? nowMs + STARTING_MS : Infinity;
+    this.spreadAtMs = wasOutage && !keepsFailing ? nowMs + STARTING_MS : Infinity;
   }
 }
