@@ -82,8 +82,8 @@ export class NfsClients {
     private readonly recoveries: string,
   ) {}
 
-  static async start(lab: Lab, guest: Guest): Promise<NfsClients> {
-    const workload = await Workload.on(lab, guest, POINTS, NFS_PROGRAMS, NFS_CALLS);
+  static async start(lab: Lab, guest: Guest, programs = NFS_PROGRAMS): Promise<NfsClients> {
+    const workload = await Workload.on(lab, guest, POINTS, programs, NFS_CALLS);
     const writer = new Writer(guest, POINTS[0], "records", writerRepeating([]));
     await writer.progress();
     const rival = new Writer(guest, POINTS[1], "records", RIVAL);

@@ -5,11 +5,17 @@ import { fenced } from "../../lab/fences.js";
 import type { Guest } from "../../lab/guest/guest.js";
 import { useLab } from "../../lab/mocha.js";
 import { mountedGuest, NFS_PACKAGES, NfsClients } from "./client.js";
+import { NFS_PROGRAMS, rsync } from "./programs.js";
 
 const DEATHS = 10;
 const PAUSE_MS = 8_000;
 /** It outlasts the time for which a silent client keeps its locks, `limits.nfsStateMs`. */
 const STALL_MS = 100_000;
+/**
+ * CephFS gives a file that a dead host had just written the time of that write again, also after utimes and fsync (guarantees.md).
+ * So rsync compares the contents here. failover.slow.test.ts holds the times through a kill.
+ */
+const PROGRAMS = { ...NFS_PROGRAMS, rsync: rsync("-ai --checksum") };
 
 /** Its scattered pages are a WRITE each, which leaves the client no slot to renew its lease with. */
 const BUSY_WRITER = `
@@ -32,7 +38,7 @@ describe("NFS mounts of Linux 6.1 on CephFS, when a host dies or the storage sta
 
   before(async () => {
     guest = await mountedGuest(lab());
-    clients = await NfsClients.start(lab(), guest);
+    clients = await NfsClients.start(lab(), guest, PROGRAMS);
   });
   after(() => clients?.end());
 

@@ -4,6 +4,12 @@ import { type Program, PROGRAMS } from "../programs.js";
 const inserts = (mount: string, ...values: number[]) =>
   `sqlite3 -cmd '.timeout 60000' ${mount}/db '${values.map((n) => `insert into t values (${n});`).join(" ")}'`;
 
+/** A second run with `options`, at the other mount, has to find nothing to transfer. */
+export const rsync = (options: string): Program => ({
+  run: `rsync -a $TREE/ copy; changes=$(rsync ${options} $TREE/ $B/copy); echo "$changes"; [[ $changes != *'>'* ]]`,
+  check: "diff -r $TREE copy",
+});
+
 /** Those of SMB mounts, and what only a POSIX mount can do: owners, modes, links, and locks without `nobrl`. */
 export const NFS_PROGRAMS: Readonly<Record<string, Program>> = {
   ...PROGRAMS,
@@ -12,10 +18,7 @@ export const NFS_PROGRAMS: Readonly<Record<string, Program>> = {
       cmp $TREE/1/1 $B/hard; test "$(stat -c '%u %a' $B/1/2)" = '7 444'; test "$(readlink $B/os-release)" = "$(readlink /etc/os-release)"`,
     check: "cmp $TREE/1/1 hard; cmp $TREE/1/2 1/2",
   },
-  rsync: {
-    run: `rsync -a $TREE/ copy; changes=$(rsync -ai $TREE/ $B/copy); echo "$changes"; [[ $changes != *'>'* ]]`,
-    check: "diff -r $TREE copy",
-  },
+  rsync: rsync("-ai"),
   git: {
     run: `${PROGRAMS["git"]?.run}; git gc -q; git clone -q --template= $B clone; cmp clone/1 1`,
     check: `${PROGRAMS["git"]?.check}; cmp clone/2 $TREE/1/2`,
