@@ -5,6 +5,7 @@ import { WITHIN_MS } from "../lab/processes.js";
 import { describeInSoak, itInSoak, repeats } from "../soak.js";
 import { until } from "../until.js";
 import { cephFenceCases } from "./ceph-fence.js";
+import { cephSuiteCases, SUITE_PROGRAMS, SUITE_SHARES } from "./ceph-suites.js";
 import { fenced, mountAgain } from "./fences.js";
 import { CALL_MS } from "./main-job/job.js";
 import { evicted, STEP_MS_MAX, through } from "./main-job/through.js";
@@ -19,7 +20,10 @@ for (const storage of ["ceph", "gluster"] as const)
     `the main job on ${storage}: nothing acknowledged is lost, no lock is held twice`,
     function (this: Mocha.Suite) {
       this.timeout(4 * CALL_MS);
-      const lab = useLab(fenced(storage));
+      const lab =
+        storage === "ceph"
+          ? useLab({ ...fenced(storage), shares: SUITE_SHARES }, SUITE_PROGRAMS)
+          : useLab(fenced(storage));
 
       it("has a fence that is checked at the start and by check host, as the service user", async () => {
         for (const node of lab().nodes)
@@ -33,6 +37,8 @@ for (const storage of ["ceph", "gluster"] as const)
         const results = items.filter(({ check }) => check === `fence.${storage}`).map(({ result }) => result);
         assert.deepEqual(results, ["ok"], stdout);
       });
+
+      if (storage === "ceph") cephSuiteCases(lab);
 
       it("while a node is killed", async () => {
         const node = await lab().leader();

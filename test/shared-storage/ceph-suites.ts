@@ -1,26 +1,18 @@
 import assert from "node:assert/strict";
 import { mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { PASSWORD } from "../lab/lab.js";
-import { useLab } from "../lab/mocha.js";
+import { type Lab, PASSWORD } from "../lab/lab.js";
 import { sambaConfig } from "../protocols/smb/samba.js";
 import { itInSoak } from "../soak.js";
 
 const WITHIN_MS = 300_000;
-/** The suites take a failover for a fault, so a stall of the machine must not cause one. */
-const options = { leaseMs: 10_000, leaseMarginMs: 1_000, electionTicks: 100, proposalTimeoutMs: 20_000 };
 
-describe("protocol test suites on CephFS", function () {
-  this.timeout(WITHIN_MS + 10_000);
-  const lab = useLab(
-    {
-      storage: "ceph",
-      shares: [{ name: "demo" }, { name: "office", streams: true, snapshots: ".snap" }],
-      config: () => ({ options }),
-    },
-    { litmus: "litmus", smbtorture: "samba-testsuite" },
-  );
+/** What the lab of `cephSuiteCases` needs. */
+export const SUITE_SHARES = [{ name: "demo" }, { name: "office", streams: true, snapshots: ".snap" }];
+export const SUITE_PROGRAMS = { litmus: "litmus", smbtorture: "samba-testsuite" };
 
+/** Runs protocol test suites on CephFS. They take a failover for a fault, so they come before the lab's first one. */
+export function cephSuiteCases(lab: () => Lab): void {
   it("litmus passes all of its 104 tests, without a warning", async () => {
     const command = ["litmus", "--keep-going", `${lab().nodes[0].dav}/demo/`, "anna", PASSWORD];
     const { stdout } = await lab().client.run(command, { timeoutMs: WITHIN_MS });
@@ -91,4 +83,4 @@ describe("protocol test suites on CephFS", function () {
     const got = await files("cat", `office:/.holdfast-snapshots/${token}/plan`);
     assert.equal(got.stdout, "old text", got.stderr);
   });
-});
+}
