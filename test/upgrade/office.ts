@@ -13,11 +13,14 @@ import { type Plain, plain } from "./recorded.js";
 import type { ClientLibrary } from "./work.js";
 
 const PASSWORD = "pass wörd";
-/** The first cluster versions with users in the cluster, with ACLs, groups and streams, with NFS, and with modes. */
+/** The first cluster versions with users in the cluster, with ACLs, groups and streams, with NFS, with modes, and with marks. */
 const CLUSTER_USERS = 4;
 const ACLS = 5;
 const NFS = 10;
 const MODES = 11;
+export const PORTABLE_TREES = 12;
+/** Leaves no room for the prefix of an owner record, which is then named by a hash. */
+const LONG_NAME = "n".repeat(250);
 const STREAM = "demo:/plan.txt/.holdfast-streams/Zone.Identifier";
 const PROPERTY = '<z:colour xmlns:z="urn:example">grün</z:colour>';
 /** On the share with modes. Anna's uid and the gid of sales are in the users file, and dora's uid is in the cluster. */
@@ -124,6 +127,7 @@ export class Office {
       await mount.as(2001, 100).on(mount.root, ops.symlink("link", "anna.txt"));
       await mount.on(mount.root, ops.mknod("fifo", FileType.NF4FIFO));
       await mount.on(mount.root, ops.mknod("socket", FileType.NF4SOCK));
+      if (this.version >= PORTABLE_TREES) await mount.on(mount.root, ops.symlink(LONG_NAME, "anna.txt"));
     });
   }
 
@@ -169,6 +173,9 @@ export class Office {
           const shown = await mount.on(name === "" ? mount.root : await mount.lookUp(name), ops.getattr);
           seen[`home/${name} over NFS`] = [shown.type, shown.mode, shown.owner, shown.owner_group];
         }
+        if (this.version < PORTABLE_TREES) return;
+        const { owner, owner_group } = await mount.on(await mount.lookUp(LONG_NAME), ops.getattr);
+        seen["a link with a long name"] = [owner, owner_group];
       });
     }
     return plain(seen) as Plain;

@@ -6,9 +6,10 @@ import * as present from "../../src/client/index.js";
 import { closing } from "../../src/runtime/closing.js";
 import { MIGRATED, OWNERS } from "../../src/vfs/inode-records.js";
 import { PosixVfs } from "../../src/vfs/posix-vfs.js";
+import { protectionDoubt } from "../../src/vfs/shares/protection.js";
 import { until } from "../until.js";
 import { run, TestCluster } from "../integration/cluster.js";
-import { Office, shareDirectories } from "./office.js";
+import { Office, PORTABLE_TREES, shareDirectories } from "./office.js";
 import { expectedOf, type Plain, readCompressed, recordedReleases, recordingOf } from "./recorded.js";
 import { type Tree, writeTree } from "./tree.js";
 
@@ -37,6 +38,14 @@ for (const commit of recordedReleases())
       for (const [key, value] of Object.entries(snapshot)) assert.deepEqual(status[key], value, key);
     });
 
+    // Before the node starts, which would mark the trees anew.
+    if (version >= PORTABLE_TREES)
+      it("knows by its marks which protection each share needs", async () => {
+        const doubtOf = (name: string) => protectionDoubt({ name, path: join(cluster.folder, name) });
+        assert.match(await doubtOf("share"), /lacks the setting acls/);
+        assert.match(await doubtOf("home"), /lacks the setting modes/);
+      });
+
     it("lets the same users in, and shows the same attributes, properties, ACLs, streams and owners", async () => {
       const office = await Office.of(cluster, version);
       const restored = await run([
@@ -55,8 +64,9 @@ for (const commit of recordedReleases())
       assert.deepEqual(await office.seen(present, token), { ...seen, ...corrected });
 
       const [home, copy] = [join(cluster.folder, "home"), join(cluster.folder, "copy")];
-      if (!existsSync(join(home, OWNERS))) return;
-      await until("the owners are migrated", 60_000, () => existsSync(join(home, MIGRATED)));
+      if (!existsSync(home)) return;
+      if (existsSync(join(home, OWNERS)))
+        await until("the owners are migrated", 60_000, () => existsSync(join(home, MIGRATED)));
       execFileSync("rsync", ["-aX", "--exclude=/.holdfast", `${home}/`, copy]);
       await closing(await PosixVfs.open(copy), async (vfs) => {
         for (const name of ["link", "fifo"])

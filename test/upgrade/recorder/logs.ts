@@ -1,6 +1,7 @@
 /**
  * The logs of a release are taken from its own tests, which reach more of the state than any workload. Kept are few that
  * cover as much of its src/state as all, and those that take another path at one cluster version than at the next.
+ * The rare cases are all kept: coverage shows neither a field that is only stored, nor which part of a condition has decided.
  */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
@@ -21,14 +22,19 @@ import { moduleOf } from "../release-program.js";
 import { Cover, measureCoverage } from "./coverage.js";
 import type { TappedLog } from "./tap.js";
 
-const TESTS = /^(state\/.*|filenode\/[^/]*|coordinator\/takeover|.*\/cluster-users)\.test\.js$/;
+const TESTS = [
+  /^(state\/.*|filenode\/[^/]*|.*\/cluster-users)\.test\.js$/,
+  /^coordinator\/(takeover|partial-faults)\.test\.js$/,
+  /^protocols\/(nfs\/(delegations|shared-deletion|snapshots)|smb\/failover)\.test\.js$/,
+];
 /** These take long, and repeat what the others do. */
 const LEFT_OUT = /slow|soak|mutants|model|scale|growth|many-|load|tables\/|rules\//;
 /** Tests of limits fill their logs with long values. */
 const LOG_CHARACTERS_MAX = 250_000;
 
 export async function recordLogs(commit: string, program: string): Promise<void> {
-  const tapped = tappedLogs(program);
+  const rare = tappedLogs(program, [fileURLToPath(new URL("rare-cases.js", import.meta.url))]);
+  const tapped = [...rare, ...tappedLogs(program, testsOf(program))];
   const takeCoverage = await measureCoverage(join(realpathSync(program), "dist", "src", "state"));
   const state = await moduleOf<typeof import("../../../src/state/index.js")>(program, "state/index.js");
   const { v1 } = await moduleOf<typeof import("../../../src/wire/index.js")>(program, "wire/index.js");
@@ -90,6 +96,7 @@ export async function recordLogs(commit: string, program: string): Promise<void>
     ...chosen.map((log) => atVersion(log, state.NEWEST_LEVEL)),
     ...unchanged,
     ...boundaries.items().flat(),
+    ...rare.flatMap((log) => [atVersion(log, state.NEWEST_LEVEL - 1), atVersion(log, state.NEWEST_LEVEL)]),
   ];
   // By name, so that the versions of one log are compressed together.
   const runs = distinct(all)
@@ -104,13 +111,15 @@ export async function recordLogs(commit: string, program: string): Promise<void>
   );
 }
 
-/** The shortest first. */
-function tappedLogs(program: string): TappedLog[] {
+function testsOf(program: string): string[] {
   const tests = join(program, "dist", "test");
-  const files = readdirSync(tests, { recursive: true, encoding: "utf8" })
-    .filter((path) => TESTS.test(path) && !LEFT_OUT.test(path))
-    .map((path) => join(tests, path))
-    .concat(fileURLToPath(new URL("rare-cases.js", import.meta.url)));
+  return readdirSync(tests, { recursive: true, encoding: "utf8" })
+    .filter((path) => TESTS.some((pattern) => pattern.test(path)) && !LEFT_OUT.test(path))
+    .map((path) => join(tests, path));
+}
+
+/** The logs that these test files apply, the shortest first. */
+function tappedLogs(program: string, files: readonly string[]): TappedLog[] {
   const directory = mkdtempSync(join(tmpdir(), "holdfast-record-"));
   try {
     const env = { ...process.env, TAPPED_LOGS: join(directory, "logs") };

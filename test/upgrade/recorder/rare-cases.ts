@@ -36,7 +36,6 @@ describe("rare cases", () => {
     world.run({ noteConnection: { fence: world.fence(client) } });
   });
 
-  // Logs are chosen by the code that they reach, and a field that is only stored reaches none. The client record keeps this one.
   it("a client record, and the fields that cluster version 11 stores", () => {
     const world = new World({ level: 11 });
     const client = world.client("anna", "n1", { posix: true, clientAddress: "192.0.2.7" });
@@ -62,6 +61,18 @@ describe("rare cases", () => {
       { ...second, from: "n1", to: "" },
     ];
     for (const requestedBy of ["anna", "ben"]) world.run({ moveVirtualIps: { moves, requestedBy } });
+  });
+
+  it("a client reclaims a persistent handle that its former session at the same node still has", () => {
+    const world = new World({ level: 11 });
+    const handle = world.opened(world.client("anna"), { kind: v1.HandleKind.PERSISTENT });
+    world.reconnect(world.client("anna", "n1", { resumeToken: new Uint8Array(16).fill(1) }), handle);
+  });
+
+  it("the open of a POSIX session is committed after its client's next one", () => {
+    const world = new World({ level: 11 });
+    world.client("anna", "n1", { posix: true });
+    world.client("anna", "n1", { posix: true, resumeToken: new Uint8Array(16).fill(1), connectedBy: 0 });
   });
 
   it("a writer sets the sparse attribute", () => {
