@@ -30,13 +30,14 @@ export class Campaign {
     this.gaveUp += report.gaveUp;
     this.tally.add(report.tally);
     if (report.failure !== null) this.failures.push(report);
-    if (twice) await this.repeat(report);
+    if (twice) await this.repeat(seed, report);
     return report;
   }
 
-  private async repeat(report: RunReport): Promise<void> {
+  /** The report may name another seed: that of the world on which this one is built. */
+  private async repeat(seed: number, report: RunReport): Promise<void> {
     this.repeated++;
-    const again = await this.world.run(report.seed);
+    const again = await this.world.run(seed);
     if (again.traceHash === report.traceHash && again.events === report.events) return;
     this.failures.push({
       ...report,
