@@ -53,6 +53,8 @@ export class Run {
   deferred = 0;
   /** The places in `told` of requests for a name in a directory that was delete pending. */
   readonly belowDeletePending = new Set<number>();
+  /** The length of `told` when a close first left a directory delete pending that has entries. */
+  markedWithEntriesAt: number | undefined;
 
   constructor(
     private readonly seed: number,
@@ -208,7 +210,10 @@ export class Run {
       { setInfo: { handle, modifiedMs: prng.pick(TIMES) } },
     ]);
     await this.ask(player, request);
-    if (request.close) player.opens = player.opens.filter((other) => other !== open);
+    if (!request.close) return;
+    player.opens = player.opens.filter((other) => other !== open);
+    for (const [name, { names }] of this.world.share.root.names ?? [])
+      if (names?.size && this.isDeletePending(name)) this.markedWithEntriesAt ??= this.told.length;
   }
 
   private byPath(): v1.IFileRequest {
@@ -258,10 +263,11 @@ export async function playBeside(seed: number, settings: Settings): Promise<Run>
   const model = new Run(seed, {});
   const expected = await model.play(4);
   const run = new Run(seed, { deferMs: DEFER_MS, ...settings });
-  const told = await run.play(NEWEST_LEVEL);
+  // Against MS-FSA 2.1.5.5, version 4 lets a directory with entries become delete pending. From there on it is no model.
+  const told = (await run.play(NEWEST_LEVEL)).slice(0, model.markedWithEntriesAt);
   // The programs part ways at the first difference.
   const end = told.findIndex((line, i) => line !== expected[i]) + 1 || told.length;
-  // Version 4 adds a name to such a directory, which `deletePendingParents` has corrected.
+  // Version 4 adds a name to a directory that is delete pending, which `deletePendingParents` has corrected.
   if (model.belowDeletePending.has(end - 1) && told[end - 1]?.includes(": DELETE_PENDING ")) return run;
   assert.deepEqual(told.slice(0, end), expected.slice(0, end), `SEED=${seed} RUNS=1`);
   return run;
