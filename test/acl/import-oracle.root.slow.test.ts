@@ -215,6 +215,19 @@ function makeWriteOnceShare({ host }: World, name: string): Share {
   return { name, path, directories: [""], files: [], settings };
 }
 
+/** With `force user` all clients own each new file, so a default ACL that restricts the owner restricts them all. */
+function makeRestrictedOwnerShare({ host }: World, name: string, more: readonly string[]): Share {
+  const path = host.mkdir(`${name}/share`);
+  const ownerBits = { a: "rx", b: "wx", c: "rw" };
+  for (const [directory, bits] of Object.entries(ownerBits)) {
+    mkdirSync(join(path, directory));
+    chmodSync(join(path, directory), 0o777);
+    execFileSync("setfacl", ["-m", `d:u::${bits},d:g:3001:rx`, join(path, directory)]);
+  }
+  const settings = ["writeable = yes", "force user = ben", ...more];
+  return { name, path, directories: Object.keys(ownerBits), files: [], settings };
+}
+
 const sectionOf = ({ name, path, settings }: Share) => `[${name}]\npath = ${path}\n${settings.join("\n")}\n`;
 
 /** Has Samba store Windows ACLs, through a second share of each tree. Some are outdated by a chmod afterwards. */
@@ -317,6 +330,9 @@ describe("the import, judged against Samba", function () {
       const shares = Array.from({ length: SHARES }, (_, i) => makeShare(dice, made, `s${i}`));
       shares.push(makeForcedShare(made, `s${SHARES}`), makeWriteOnceShare(made, `s${SHARES + 1}`));
       const windows = shares.filter(({ settings }) => settings.includes("vfs objects = acl_xattr"));
+      // These get no Windows ACLs, which would replace their default ACLs.
+      for (const more of [[], ["vfs objects = acl_xattr", "acl_xattr:ignore system acls = yes"]])
+        shares.push(makeRestrictedOwnerShare(made, `s${shares.length}`, more));
       const setup = windows.map(({ name, path, settings }) => ({
         name: `setup-${name}`,
         path,

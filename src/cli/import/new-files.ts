@@ -2,6 +2,7 @@
 import { type Ace, AceFlag } from "../../acl/descriptor.js";
 import { INHERITABLE } from "../../acl/inheritance.js";
 import { inheritableAces, type Reach, reaches, rightsIn } from "../../acl/posix.js";
+import { FileRights } from "../../acl/rights.js";
 import { access } from "../../wire/access.js";
 import { WellKnownSid } from "../../wire/sid.js";
 import { type SambaAccounts, type SambaUser, sidsOf } from "./accounts.js";
@@ -24,7 +25,10 @@ import { defaultAclStyle } from "./stored-acl.js";
 
 const { CREATOR_OWNER, CREATOR_GROUP } = WellKnownSid;
 const SETGID = 0o2000;
+const OWNER_READS = 0o400;
 const OWNER_WRITES = 0o200;
+const OWNER_SEARCHES = 0o100;
+const OWNER_BITS = 0o700;
 const GROUP_BITS = 0o070;
 const READ_WRITE = 6;
 
@@ -79,8 +83,15 @@ export class NewFiles {
       dependsOnDepth ||
       (style !== null && (hasDefaultAcl || copiesAcl))
     ) {
-      if (style !== "windows") losses.push("new files in it are open to their creator alone");
-      return [...aces, { allow: true, flags: FOR_NEW_ENTRIES, mask: access.all, sid: CREATOR_OWNER }];
+      const isForced = this.share.clients.forcedUser !== null;
+      const mask = isForced ? this.rightsOfForcedOwner(directory) : access.all;
+      if (style !== "windows" || mask !== access.all)
+        losses.push(
+          isForced
+            ? "new files in it give all users only what the forced user was sure to have as their owner"
+            : "new files in it are open to their creator alone",
+        );
+      return [...aces, { allow: true, flags: FOR_NEW_ENTRIES, mask, sid: CREATOR_OWNER }];
     }
     const copied = isYes(parameters, "inherit permissions") ? directory.acl : [];
     const restrictions = [directory.defaultAcl, copied].filter(restricts);
@@ -120,6 +131,17 @@ export class NewFiles {
       style === null && hasModule(parameters, "acl_xattr"),
     );
     return [...aces, ...this.withGroup(inheritable, reach, isMapped, losses)];
+  }
+
+  /** With `force user` the creator's entry is one for all clients, so it must keep within the owner's bits of new files and directories. */
+  private rightsOfForcedOwner(directory: Ownership): number {
+    const [forFiles, forDirectories] = this.posixAcls(directory, false);
+    const copied = isYes(this.share.parameters, "inherit permissions") ? directory.mode : OWNER_BITS;
+    const mode = (modeOf(forFiles) | OWNER_SEARCHES) & modeOf(forDirectories) & copied;
+    if ((mode & OWNER_BITS) === OWNER_BITS) return access.all;
+    const reads = mode & OWNER_READS ? FileRights.read | FileRights.execute : 0;
+    const writes = mode & OWNER_WRITES ? FileRights.write : 0;
+    return access.readAttributes | access.synchronize | (mode & OWNER_SEARCHES ? reads | writes : 0);
   }
 
   private letsNonMembersAdd(aces: readonly Ace[], { gid }: Ownership, reach: Reach): boolean {
