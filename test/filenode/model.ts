@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { respondToQuery } from "../../src/coordinator/state-queries.js";
 import { NEWEST_LEVEL } from "../../src/state/index.js";
 import { Prng } from "../../src/testing/sim/prng.js";
 import { access } from "../../src/wire/access.js";
@@ -209,11 +210,22 @@ export class Run {
       { setInfo: { handle, attributes: prng.pick([0, 1, 2]) } },
       { setInfo: { handle, modifiedMs: prng.pick(TIMES) } },
     ]);
+    if (request.stat) this.learnOfDeletePending(player, handle);
     await this.ask(player, request);
     if (!request.close) return;
     player.opens = player.opens.filter((other) => other !== open);
     for (const [name, { names }] of this.world.share.root.names ?? [])
       if (names?.size && this.isDeletePending(name)) this.markedWithEntriesAt ??= this.told.length;
+  }
+
+  /** A query shows delete pending as its own node knows it (guarantees.md), so a member that is behind in just that catches up. */
+  private learnOfDeletePending({ node }: Player, handle: v1.IHandleId | null): void {
+    const late = this.world.lateMembers.get(node.name);
+    if (late === undefined) return;
+    const [known, committed] = [late, this.world.coordinator].map(
+      ({ state }) => !!respondToQuery({ fileOf: handle?.persistent ?? null }, state, 0).deletePending,
+    );
+    if (known !== committed) late.catchUp();
   }
 
   private byPath(): v1.IFileRequest {
