@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
-import type { BugName } from "../mutants/all.js";
 import { LATE_MEMBER_BUGS } from "../mutants/bugs/late-member.js";
 import { planted } from "../mutants/planted.js";
 import { seedsOr } from "../soak.js";
+import { call } from "./delegated-world.js";
 import * as model from "./model.js";
+import * as worlds from "./world.js";
 
 const RUNS = Number(process.env["RUNS"] ?? 25);
 const SEEDS = seedsOr(1, RUNS);
@@ -38,13 +39,36 @@ describe("a cluster beside one that awaits each command", () => {
     for (const seed of SEEDS) await model.playBeside(seed, { isLate: true, ...delegating(seed) });
   });
 
-  for (const [name, { breaks }] of Object.entries(LATE_MEMBER_BUGS))
-    it(`finds the planted bug that ${breaks}`, async () => {
-      const wrong = await planted<typeof model>(name as BugName, import.meta.resolve("./model.js"));
+  for (const name of ["exactNamesInState", "absentByCache"] as const)
+    it(`finds the planted bug that ${LATE_MEMBER_BUGS[name].breaks}`, async () => {
+      const wrong = await planted<typeof model>(name, import.meta.resolve("./model.js"));
+      // The seed is fixed, because another may miss the bug.
+      let seed = 0;
       const search = async () => {
-        // The seed is fixed, because another may miss the bug.
-        for (let seed = 1; seed <= 500; seed++) await wrong.playBeside(seed, { isLate: true });
+        while (++seed <= 500) await wrong.playBeside(seed, { isLate: true });
       };
       await assert.rejects(search, { operator: "deepStrictEqual" });
+      // The difference has to come from the bug.
+      await model.playBeside(seed, { isLate: true });
     });
+});
+
+// Random programs seldom give the old name of an open file to another, so this case is staged.
+describe("a query at a late member, after another file has taken the handle's path", () => {
+  async function pathShownBy({ World, TestClient, guidOf }: typeof worlds) {
+    const world = new World();
+    world.coordinator.keepsLog = true;
+    world.init();
+    const alice = await TestClient.make(1).open(await world.start("n1"));
+    const bob = await TestClient.make(2).open(await world.start("n2", { isLate: true }));
+    const { handle = null } = await bob.openFile("x");
+    await call(alice, { rename: { share: "demo", path: "x", targetPath: "y" } });
+    await alice.openFile("x", { createGuid: guidOf("another") });
+    return (await bob.must({ stat: { handle } })).stat?.info?.path;
+  }
+
+  it(`finds the planted bug that ${LATE_MEMBER_BUGS.handleByPath.breaks}`, async () => {
+    const wrong = await planted<typeof worlds>("handleByPath", import.meta.resolve("./world.js"));
+    assert.deepEqual([await pathShownBy(worlds), await pathShownBy(wrong)], ["y", "x"]);
+  });
 });

@@ -83,6 +83,7 @@ export class Run {
       else if (player.opens.length > 0 && this.prng.chance(0.55)) await this.onHandle(player);
       else if (this.prng.chance(0.65)) await this.open(player, step);
       else await this.ask(player, this.byPath());
+      await this.finishBreaks();
     }
     return this.told;
   }
@@ -130,6 +131,14 @@ export class Run {
       .flatMap(({ opens }) => opens)
       .map(({ handle }) => this.world.coordinator.state.handle(handle?.persistent ?? new Uint8Array(0)))
       .some((record) => record?.deleteOnCloseSet && record.path?.toLowerCase() === directory.toLowerCase());
+  }
+
+  /** Otherwise a break would end with the next request that waits, which is not the same one in both clusters. */
+  private async finishBreaks(): Promise<void> {
+    while ([...this.world.coordinator.state.leases()].some(({ breaking }) => breaking)) {
+      await quiet();
+      if (!(await this.acknowledgeBreaks()) && !this.world.catchUp()) return;
+    }
   }
 
   /** False: there were none. */
