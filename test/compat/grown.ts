@@ -20,4 +20,5 @@ export const GROWN: Readonly<Record<Release, readonly string[]>> = {
   "8172e4c2": [],
   ee0a8eae: [],
   "0481aa60": [],
+  "50921f8e": [],
 };
