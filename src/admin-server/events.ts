@@ -7,6 +7,7 @@ import { limits } from "../wire/limits.js";
 import type { EventRing } from "./event-ring.js";
 import { pastFailovers } from "./past-events.js";
 import { rewordEvent } from "../wire/reword.js";
+import { failoversOf } from "./former-owners.js";
 
 /** The sources of events. */
 export interface EventParts {
@@ -44,7 +45,7 @@ export async function streamEvents(
   const shares = state.cluster().shares.map(({ name }) => name ?? "");
   const shown = (event: v1.IEvent) => trimmed(view.event(event), shares);
   const oldest = Number(parts.events.from(0).events[0]?.revision ?? appliedIndex + 1);
-  const past = pastFailovers(state.failovers(), from, oldest);
+  const past = pastFailovers(failoversOf(state), from, oldest);
   let chosen = [...past, ...kept.events].filter(wanted);
   let compacted = kept.compacted;
   const head = { node: parts.nodeName, clusterTimeMs: Math.round(parts.replica.clusterTimeMs()) };

@@ -8,6 +8,7 @@ import { limits } from "../wire/limits.js";
 import { isBelow } from "../wire/paths.js";
 import { requireShare, unknownNode } from "../coordinator/index.js";
 import type { HandleRecord, SessionRecord, StateView } from "../state/index.js";
+import { failoversOf } from "./former-owners.js";
 
 /** Sessions and handles scanned between yields: a listing must not block the event loop. */
 export const SLICE = 1_000;
@@ -191,7 +192,7 @@ function isAtOrBelow({ share, path }: HandleRecord, name: string): boolean {
 
 /** Failover records, oldest first; one when an id is given. */
 export function listFailovers(state: StateView, request: v1.IListRecordsRequest): v1.IListFailoversReply {
-  const all = [...state.failovers()].sort((a, b) => a.id - b.id);
+  const all = failoversOf(state).sort((a, b) => a.id - b.id);
   if (!request.id) return { failovers: all.slice(-limits.pageMax) };
   const one = all.filter((record) => String(record.id) === request.id);
   if (one.length === 0) {

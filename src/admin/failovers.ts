@@ -44,5 +44,6 @@ export function failoverRow(record: Decoded<v1.IFailoverRecord>) {
     operation: record.operationId,
     reason: record.reason,
     revision: record.revision,
+    formerOwners: record.from.split(",").filter(Boolean),
   };
 }

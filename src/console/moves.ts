@@ -17,18 +17,18 @@ const LEFT = "orderly stop";
 
 /** A record of a takeover or of a planned move, for people. */
 export function moveView(record: Decoded<v1.IFailoverRecord>): MoveView {
-  const from = record.from;
   const sessions = record.sessions;
   const row = failoverRow(record);
+  const [they, their] = row.formerOwners.length > 1 ? ["They", "Their"] : ["It", "Its"];
   const what = record.cause === LEFT ? "was stopped" : WHAT[record.kind];
   return {
     id: String(record.id),
     atMs: Date.parse(record.wallTime) || 0,
-    what: `${from} ${what ?? "transferred sessions"}`,
+    what: `${list(row.formerOwners)} ${what ?? "transferred sessions"}`,
     where:
       sessions === 0
-        ? "It had no sessions."
-        : `Its ${count(sessions, "session")} moved to ${list(record.to)}.`,
+        ? `${they} had no sessions.`
+        : `${their} ${count(sessions, "session")} moved to ${list(record.to)}.`,
     cause: [record.cause, record.reason].filter(Boolean).join(": "),
     pauseMs: row.pauseMs,
     pause: fineDuration(row.pauseMs),

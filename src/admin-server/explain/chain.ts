@@ -3,6 +3,7 @@ import { v1 } from "../../wire/index.js";
 import { num } from "../../wire/format.js";
 import { isOperationStep, operationStep, step, stepOf } from "./text.js";
 import type { ExplainWorld, Step } from "./world.js";
+import { failoversOf } from "../former-owners.js";
 
 const SESSION_KINDS: ReadonlySet<string> = new Set([
   EventKind.sessionOpened,
@@ -71,7 +72,7 @@ function fromRecord(world: ExplainWorld, id: number, more: boolean): Step[] {
   ];
   if (more) return steps;
   const from = session.previousOwner ? `, previously on ${session.previousOwner}` : "";
-  const failover = [...world.state.failovers()].find(
+  const failover = failoversOf(world.state).find(
     (record) => record.id !== 0 && record.id === session.failoverId,
   );
   if (failover !== undefined)

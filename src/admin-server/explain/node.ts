@@ -5,6 +5,7 @@ import { count, num } from "../../wire/format.js";
 import { quoted } from "../../wire/shell.js";
 import { isOperationStep, operationStep, reply, span, step, stepOf } from "./text.js";
 import type { ExplainWorld, Step } from "./world.js";
+import { failoversOf } from "../former-owners.js";
 
 /** Explains a file node's state and whether it accepts new sessions. */
 export function explainNode(world: ExplainWorld, name: string): v1.IExplainReply {
@@ -41,7 +42,7 @@ function nodeChain(world: ExplainWorld, node: NodeRecord): Step[] {
     else if (isDrainOf(event, name)) steps.push(operationStep(event));
   }
   if (steps.length > 0) return steps;
-  const records = [...world.state.failovers()].filter((each) => each.from === name);
+  const records = failoversOf(world.state).filter((each) => each.from.split(",").includes(name));
   return [
     step(0, 0, `node ${name} registered; this node no longer has the events since then`),
     ...records.map((each) => step(each.revision, each.begunMs, failoverText(each))),

@@ -2,12 +2,16 @@ import { askAny } from "../../admin/ask.js";
 import { type FailoverRow, failoverRow } from "../../admin/failovers.js";
 import { usageError, type CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
-import { duration, fineDuration, localTime } from "../../wire/format.js";
+import { count, duration, fineDuration, localTime } from "../../wire/format.js";
 import { type Column, figure, isForPrograms, printListing } from "../output.js";
 
 /** A phase of a failover, in the order of time, and what it covers. */
 const PHASES = [
-  { key: "detectMs", name: "detect", what: "from the last heartbeat until the node's lease expired" },
+  {
+    key: "detectMs",
+    name: "detect",
+    what: "from the last heartbeat until the node's crash was reported or its lease ended",
+  },
   { key: "electMs", name: "elect", what: "the part of that time without a leader" },
   {
     key: "fenceMs",
@@ -76,16 +80,16 @@ export async function failovers(context: CliContext, id = ""): Promise<number> {
   return EXIT.ok;
 }
 
-/** One record, told. */
+/** One record in words, with a line for each phase. */
 function story(row: FailoverRow): string {
   const line = (name: string, value: string, what = "") =>
     `  ${name.padEnd(10)}${value.padStart(11)}${what === "" ? "" : `   ${what}`}`;
   const idle = row.idle === 0 ? "" : `${row.idle} had no durable handle to reclaim, `;
-  const counts = `${row.back} reconnected, ${row.movedOn} moved again, ${idle}${row.lost} did not reconnect, ${row.awaited} are awaited`;
+  const counts = `${row.back} reconnected, ${row.movedOn} moved again, ${idle}${row.lost} did not reconnect, ${row.awaited} ${row.awaited === 1 ? "is" : "are"} awaited`;
   const operation = row.operation === "" ? "" : `, operation ${row.operation}`;
   return [
     `${row.kind} ${row.id} (${row.cause}${operation})${row.when === "" ? "" : `, ${row.when}`}`,
-    `${row.sessions} sessions with ${row.handles} handles, from ${row.from || "no node"} to ${row.to.join(", ") || "no node"}; ${counts}`,
+    `${count(row.sessions, "session")} with ${count(row.handles, "handle")}, from ${row.formerOwners.join(", ") || "no node"} to ${row.to.join(", ") || "no node"}; ${counts}`,
     ...(row.reason === "" ? [] : [`Reason: ${row.reason}`]),
     "",
     ...PHASES.map(({ key, name, what }) => line(name, precise(row[key]), what)),
