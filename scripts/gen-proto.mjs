@@ -13,7 +13,7 @@ import {
 } from "node:fs";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
-import { dirname, join, relative, sep } from "node:path";
+import { basename, dirname, join, relative, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 
 const root = join(dirname(fileURLToPath(import.meta.url)), "..");
@@ -23,13 +23,17 @@ const files = readdirSync(protoDir)
   .filter((name) => name.endsWith(".proto"))
   .sort()
   .map((name) => join(protoDir, name));
-const js = join(outDir, "holdfast.js");
+const require = createRequire(import.meta.url);
+const inPackage = (name, path) => join(dirname(require.resolve(`${name}/package.json`)), path);
+const reflection = (version) =>
+  inPackage("@grpc/reflection", `build/proto/grpc/reflection/${version}/reflection.proto`);
+const health = inPackage("grpc-health-check", "proto/health/v1/health.proto");
+/** Written last, so a run that was interrupted is repeated. */
 const dts = join(outDir, "holdfast.d.ts");
+const scripts = ["gen-proto.mjs", "descriptors.mjs"].map((name) => join(root, "scripts", name));
 
 const newest = Math.max(
-  ...[...files, fileURLToPath(import.meta.url), join(root, "package-lock.json")].map(
-    (file) => statSync(file).mtimeMs,
-  ),
+  ...[...files, ...scripts, join(root, "package-lock.json")].map((file) => statSync(file).mtimeMs),
 );
 if (!existsSync(dts) || statSync(dts).mtimeMs <= newest) {
   rmSync(outDir, { recursive: true, force: true });
@@ -37,7 +41,13 @@ if (!existsSync(dts) || statSync(dts).mtimeMs <= newest) {
   copyRuntime();
   const copies = mkdtempSync(join(tmpdir(), "holdfast-proto-"));
   try {
-    generate(copies);
+    await generateDescriptors();
+    generate("grpc", [health, reflection("v1")], ["--root", "grpc", "--no-convert"]);
+    generate(
+      "holdfast",
+      files.map((file) => copyWithOptional(file, copies)),
+      ["-p", copies],
+    );
   } finally {
     rmSync(copies, { recursive: true });
   }
@@ -57,8 +67,24 @@ function copyWithOptional(file, directory) {
   return copy;
 }
 
-function generate(directory) {
-  const copies = files.map((file) => copyWithOptional(file, directory));
+async function generateDescriptors() {
+  // Only now: `copyRuntime` copies all of protobufjs that has been loaded.
+  const { describe } = await import("./descriptors.mjs");
+  const described = describe({
+    ...Object.fromEntries(files.map((file) => [`holdfast/v1/${basename(file)}`, file])),
+    "grpc/health/v1/health.proto": health,
+    "grpc/reflection/v1/reflection.proto": reflection("v1"),
+    "grpc/reflection/v1alpha/reflection.proto": reflection("v1alpha"),
+  });
+  // One string, because that costs a start almost nothing.
+  const json = JSON.stringify(JSON.stringify(described));
+  writeFileSync(join(outDir, "descriptors.js"), `export const descriptorsJson = ${json};\n`);
+  writeFileSync(join(outDir, "descriptors.d.ts"), "export declare const descriptorsJson: string;\n");
+}
+
+function generate(module, copies, flags) {
+  const js = join(outDir, `${module}.js`);
+  const types = join(outDir, `${module}.d.ts`);
   const bin = (name) => join(root, "node_modules", "protobufjs-cli", "bin", name);
   const run = (name, args) =>
     execFileSync(process.execPath, [bin(name), ...args], {
@@ -77,13 +103,12 @@ function generate(directory) {
     "--no-service",
     "--no-verify",
     "--no-delimited",
-    "-p",
-    directory,
+    ...flags,
   ];
   run("pbjs", [...staticArgs, "-o", js, ...copies]);
   writeFileSync(js, withoutBodies(readFileSync(js, "utf8")));
-  run("pbts", ["-o", dts, js]);
-  const declarations = readFileSync(dts, "utf8")
+  run("pbts", ["-o", types, js]);
+  const declarations = readFileSync(types, "utf8")
     // What they say of a field is its name once more.
     .replace(/\/\*\*[^]*?\*\/\n+/g, "")
     .replace(/^import Long = require\("long"\);$/m, "")
@@ -92,7 +117,7 @@ function generate(directory) {
   // process and every installation pays for.
   run("pbjs", [...staticArgs, "--no-comments", "-o", js, ...copies]);
   writeFileSync(js, withoutIndentation(readFileSync(js, "utf8")));
-  writeFileSync(dts, withoutIndentation(declarations));
+  writeFileSync(types, withoutIndentation(declarations));
 }
 
 /** pbts reads only the comments, and would spend most of the build on parsing the methods. */
@@ -109,7 +134,6 @@ function withoutIndentation(code) {
  * uses protobufjs too, and what such a program sets does not reach Holdfast.
  */
 function copyRuntime() {
-  const require = createRequire(import.meta.url);
   const from = dirname(require.resolve("protobufjs/package.json"));
   const to = join(outDir, "protobufjs");
   const copy = (name) => cpSync(join(from, name), join(to, name));

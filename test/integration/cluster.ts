@@ -13,6 +13,10 @@ export { until };
 /** The command as users run it. */
 export const bin = fileURLToPath(new URL("../../../bin/holdfast.js", import.meta.url));
 
+/** The Node.js that the runner has chosen for nodes and commands, if any: see test/runner/packaged-node.ts. */
+const packagedNode = process.env["HOLDFAST_TEST_NODE"];
+const compileCache = { NODE_COMPILE_CACHE: process.env["HOLDFAST_TEST_COMPILE_CACHE"] };
+
 /** How a process ended. */
 export interface Ended {
   readonly code: number | null;
@@ -56,9 +60,9 @@ export function run(
   args: readonly string[],
   options: { env?: NodeJS.ProcessEnv; cwd?: string } = {},
 ): Promise<Ended> {
-  const child = spawn(process.execPath, [bin, ...args], {
+  const child = spawn(packagedNode ?? process.execPath, [bin, ...args], {
     stdio: ["ignore", "pipe", "pipe"],
-    env: { ...process.env, ...options.env },
+    env: { ...process.env, ...compileCache, ...options.env },
     ...(options.cwd === undefined ? {} : { cwd: options.cwd }),
   });
   return ended(child);
@@ -164,10 +168,13 @@ export class TestCluster {
     // Tests that are root write configurations and mount disks before a start. What running nodes use is left alone.
     const isFirst = !this.nodes.some((node) => this.isRunning(node.name));
     giveToService(isFirst ? this.folder : this.node(name).data);
-    const child = spawn(...serviceNode(args), {
+    const [ownNode, paths] = serviceNode(args);
+    // An earlier release, and what a test preloads, were written for the Node.js of the tests.
+    const isPlain = !this.programs.has(name) && !this.environment.has(name);
+    const child = spawn(isPlain ? (packagedNode ?? ownNode) : ownNode, paths, {
       ...serviceUser,
       stdio: ["ignore", "pipe", "pipe"],
-      env: { ...process.env, UV_THREADPOOL_SIZE: "8", ...this.environment.get(name) },
+      env: { ...process.env, ...compileCache, UV_THREADPOOL_SIZE: "8", ...this.environment.get(name) },
     });
     const proc = { child, ended: ended(child) };
     this.running.set(name, proc);

@@ -8,6 +8,7 @@ import { Progress } from "../release/progress.js";
 import { newSeed, seedOr } from "../soak.js";
 import { shareBuilds } from "./builds.js";
 import { type Result, root, runJob, tally } from "./job.js";
+import { packagedNodeEnvironment } from "./packaged-node.js";
 import {
   areasOf,
   type Job,
@@ -21,6 +22,7 @@ import {
   TARGETS,
   testFiles,
   UnknownArea,
+  usesPackagedNode,
 } from "./plan.js";
 import { stopAll } from "./process.js";
 import { inOrder, runQueue, type Slot } from "./queue.js";
@@ -79,7 +81,10 @@ async function chosenJobs(): Promise<Job[]> {
 async function run(job: Job, slot: Slot): Promise<void> {
   if (interrupted) return;
   const began = performance.now();
-  const result = await runJob(job, { ...slot, strict });
+  const result = await runJob(
+    usesPackagedNode(job) ? { ...job, env: { ...packagedNode, ...job.env } } : job,
+    { ...slot, strict },
+  );
   const { name, env } = job;
   results.push(result);
   progress?.record(stepOf(job), { build, passed: result.failed.length === 0, input: env?.["SEED"] });
@@ -139,6 +144,7 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"])
 
 const jobs = await chosenJobs();
 shareBuilds();
+const packagedNode = jobs.some(usesPackagedNode) ? await packagedNodeEnvironment() : {};
 const began = performance.now();
 console.log(`The ${tier} tier: ${jobs.length} ${jobs.length === 1 ? "job" : "jobs"}`);
 if (minutes === null) await runQueue(inOrder(jobs, readDurations(COMMITTED_DURATIONS)), run);

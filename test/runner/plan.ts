@@ -78,7 +78,10 @@ const VIRTUAL = [
   "filenode/effects/every-change-in-realms.slow",
 ];
 const PRODUCT_SIMULATION = "simulation/cluster";
+/** Its nodes stay on the Node.js that runs the tests, which in CI is the oldest that is supported. */
+const OWN_NODE = "integration/failover";
 const NAMED = [
+  OWN_NODE,
   ...COSTLY,
   ...MODELS,
   ...REFERENCES,
@@ -248,6 +251,10 @@ export function problemsOf(jobs: readonly Job[], files: readonly string[], named
 /** It builds or installs a package, or a release. */
 export const mayAskRegistry = ({ area, files }: Job) =>
   area === "package" || files.some((file) => HOSTS.test(file) || MIXED_PROGRAMS.includes(file));
+
+/** See packaged-node.ts. Labs and the tests of packages choose their Node.js themselves. */
+export const usesPackagedNode = (job: Job) =>
+  job.tier !== "fast" && job.stage === "parallel" && !mayAskRegistry(job) && !job.files.includes(OWN_NODE);
 
 export const areasOf = (jobs: readonly Job[]) => [...new Set(jobs.map(({ area }) => area))].sort();
 

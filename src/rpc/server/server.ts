@@ -1,19 +1,18 @@
 import type { IncomingHttpHeaders, ServerHttp2Stream } from "node:http2";
 import type { Socket } from "node:net";
-import type { Server, ServiceDefinition, UntypedServiceImplementation } from "@grpc/grpc-js";
-import { loadSync } from "@grpc/proto-loader";
-import { ReflectionService } from "@grpc/reflection";
-import { HealthImplementation } from "grpc-health-check";
-import { packagePath } from "../../runtime/package-path.js";
+import type { ServiceDefinition, UntypedServiceImplementation } from "@grpc/grpc-js";
 import { realScheduler } from "../../runtime/index.js";
 import { within } from "../../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { toServiceError } from "../../wire/grpc-errors.js";
+import { STANDARD_SERVICE_NAMES, standardServices } from "../../wire/standard-services.js";
 import { UnaryCall, StreamingCall } from "./calls.js";
 import { type ConnectionLimits, Connections, type MakeTlsServer } from "./connections.js";
 import { TcpCall } from "./tcp-call.js";
 import { type Caller, type Method, rejectCall } from "./exchange.js";
 import type { RpcGuard } from "./guard.js";
+import { HealthService } from "./health.js";
+import { reflectionHandlers } from "./reflection.js";
 import { Listeners } from "../listeners.js";
 
 /** What members say to each other, and to the coordinators among them. */
@@ -48,7 +47,7 @@ export class GrpcServer {
   private unaryCalls = 0;
   /** Called when no unary RPC is in flight any more. */
   private quiet: () => void = () => {};
-  private readonly health = new HealthImplementation({ "": "NOT_SERVING" });
+  private readonly health = new HealthService();
   private readonly names: string[] = [];
   private readonly connections: Connections;
   private readonly listeners = new Listeners("gRPC");
@@ -64,24 +63,23 @@ export class GrpcServer {
       (stream, headers, caller) => this.call(stream, headers, caller),
       config.transport === "grpc" ? null : (socket, caller) => this.tcpCall(socket, caller),
     );
-    // All that these ask of a server of grpc-js is to take a service.
-    const taking = {
-      addService: (definition: ServiceDefinition, handlers: UntypedServiceImplementation) =>
-        this.addMethods(definition, handlers),
-    } as unknown as Server;
-    this.health.addToServer(taking);
-    new ReflectionService(loadContracts()).addToServer(taking);
+    this.addMethods(standardServices.health, this.health.handlers);
+    for (const definition of standardServices.reflection)
+      this.addMethods(
+        definition,
+        reflectionHandlers(() => [...this.names, ...STANDARD_SERVICE_NAMES]),
+      );
   }
 
   add(service: HostedService): void {
     this.addMethods(service.definition, service.handlers);
     this.names.push(`holdfast.v1.${service.name}`);
-    this.health.setStatus(`holdfast.v1.${service.name}`, "NOT_SERVING");
+    this.health.set(`holdfast.v1.${service.name}`, false);
   }
 
   /** What grpc.health.v1 says, for the node and for each of its services. */
   setServing(serving: boolean): void {
-    for (const name of ["", ...this.names]) this.health.setStatus(name, serving ? "SERVING" : "NOT_SERVING");
+    for (const name of ["", ...this.names]) this.health.set(name, serving);
   }
 
   /** Listens on the configured address; returns the port. Every call passes `guard` first. */
@@ -150,15 +148,4 @@ export class GrpcServer {
     for (const call of [...this.streams, ...this.tcpCalls.keys()])
       if (chosen(call.method?.path ?? "")) call.finish(toServiceError(reason));
   }
-}
-
-function loadContracts() {
-  const directory = packagePath("proto");
-  const files = ["coordinator", "files", "witness", "admin", "raft"].map(
-    (name) => `holdfast/v1/${name}.proto`,
-  );
-  // Under the names in the .proto files, so that a client that uses reflection can follow the documentation.
-  const types = loadSync(files, { includeDirs: [directory], longs: String, keepCase: true });
-  // Every message carries the descriptors of all files, and reflection decodes them again for each one that it is given.
-  return Object.fromEntries(Object.entries(types).filter(([name]) => name === "holdfast.v1.FileRequest"));
 }
