@@ -1,4 +1,5 @@
 // Mocha reporter for test/runner: prints failures in full and the slowest files, and writes the counts to HOLDFAST_TEST_REPORT.
+import { subscribe } from "node:diagnostics_channel";
 import { writeFileSync } from "node:fs";
 import { relative } from "node:path";
 import mocha from "mocha";
@@ -16,6 +17,11 @@ export default class CountingReporter extends Base {
     super(runner, options);
     const failed = [];
     const skipped = [];
+    const repeated = [];
+    // See test/repeated.ts.
+    subscribe("holdfast.test.repeated", (why) =>
+      repeated.push(`${runner.currentRunnable?.fullTitle()}: ${why.slice(0, SUMMARY_MAX)}`),
+    );
     const msByFile = new Map();
     // Hooks count: most of what an integration test takes is the start of its cluster.
     let sinceMs = performance.now();
@@ -44,7 +50,7 @@ export default class CountingReporter extends Base {
       const slowest = [...msByFile].filter(([, ms]) => ms > SLOW_FILE_MS).sort((a, b) => b[1] - a[1]);
       if (msByFile.size > 1)
         for (const [file, ms] of slowest) console.log(`   ${file}: ${(ms / 1000).toFixed(1)} s`);
-      const report = { passes: this.stats.passes, failed, skipped };
+      const report = { passes: this.stats.passes, failed, skipped, repeated };
       writeFileSync(process.env.HOLDFAST_TEST_REPORT, JSON.stringify(report));
       if (failed.length > 0) setTimeout(() => process.exit(1), EXIT_AFTER_FAILURE_MS).unref();
     });

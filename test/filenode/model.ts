@@ -5,12 +5,11 @@ import { Prng } from "../../src/testing/sim/prng.js";
 import { access } from "../../src/wire/access.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
-import { parentOf } from "../../src/wire/paths.js";
 import { DEFER_MS, PLAIN } from "./early-world.js";
 import { guidOf, quiet, TestClient, type TestNode, World } from "./world.js";
 
-// The model is the cluster at version 4, where every command is awaited, and whose members apply each entry at once. A random program
-// of two clients at two nodes, with failovers, must get the same responses at the newest version. There deferred commands are sent as
+// The model is the cluster with `deferCommits: false`, whose members apply each entry at once. A random program
+// of two clients at two nodes, with failovers, must get the same responses with deferral. There deferred commands are sent as
 // late as possible, and a late member applies the log only when its node waits.
 
 type Settings = NonNullable<Parameters<World["start"]>[1]>;
@@ -52,10 +51,6 @@ export class Run {
   reclaimed = 0;
   /** Responses that left before one of their commands was committed. */
   deferred = 0;
-  /** The places in `told` of requests for a name in a directory that was delete pending. */
-  readonly belowDeletePending = new Set<number>();
-  /** The length of `told` when a close first left a directory delete pending that has entries. */
-  markedWithEntriesAt: number | undefined;
 
   constructor(
     private readonly seed: number,
@@ -64,9 +59,9 @@ export class Run {
     this.prng = new Prng([seed, 1, 2, 3]);
   }
 
-  async play(version: number): Promise<string[]> {
+  async play(): Promise<string[]> {
     this.world.coordinator.keepsLog = true;
-    this.world.init(version);
+    this.world.init(NEWEST_LEVEL);
     // Only there are exclusive creates and durable ones delegated, and only elsewhere are handles persistent.
     if (this.seed % 2 === 0) this.world.coordinator.apply({ defineShare: { share: { name: share } } });
     for (const n of [1, 2]) {
@@ -90,8 +85,6 @@ export class Run {
 
   /** Time passes only while the request waits. */
   private async ask({ client }: Player, request: v1.IFileRequest): Promise<v1.IFileResponse> {
-    if (this.isDeletePending(parentOf(request.open?.path ?? request.rename?.targetPath ?? "")))
-      this.belowDeletePending.add(this.told.length);
     const asked = client.ask(request, { request: client.requestId() });
     for (let waits = 0; ; waits++) {
       const response = await Promise.race([asked, quiet()]);
@@ -124,13 +117,6 @@ export class Run {
       );
       if (!(await this.acknowledgeBreaks()) && !this.world.catchUp()) this.world.time.advance(DEFER_MS);
     }
-  }
-
-  private isDeletePending(directory: string): boolean {
-    return this.players
-      .flatMap(({ opens }) => opens)
-      .map(({ handle }) => this.world.coordinator.state.handle(handle?.persistent ?? new Uint8Array(0)))
-      .some((record) => record?.deleteOnCloseSet && record.path?.toLowerCase() === directory.toLowerCase());
   }
 
   /** Otherwise a break would end with the next request that waits, which is not the same one in both clusters. */
@@ -223,8 +209,6 @@ export class Run {
     await this.ask(player, request);
     if (!request.close) return;
     player.opens = player.opens.filter((other) => other !== open);
-    for (const [name, { names }] of this.world.share.root.names ?? [])
-      if (names?.size && this.isDeletePending(name)) this.markedWithEntriesAt ??= this.told.length;
   }
 
   /** A query shows delete pending as its own node knows it (guarantees.md), so a member that is behind in just that catches up. */
@@ -281,15 +265,11 @@ export class Run {
 
 /** Throws at the first response that differs from the model's. */
 export async function playBeside(seed: number, settings: Settings): Promise<Run> {
-  const model = new Run(seed, {});
-  const expected = await model.play(4);
+  const expected = await new Run(seed, { deferCommits: false }).play();
   const run = new Run(seed, { deferMs: DEFER_MS, ...settings });
-  // Against MS-FSA 2.1.5.5, version 4 lets a directory with entries become delete pending. From there on it is no model.
-  const told = (await run.play(NEWEST_LEVEL)).slice(0, model.markedWithEntriesAt);
+  const told = await run.play();
   // The programs part ways at the first difference.
-  const end = told.findIndex((line, i) => line !== expected[i]) + 1 || told.length;
-  // Version 4 adds a name to a directory that is delete pending, which `deletePendingParents` has corrected.
-  if (model.belowDeletePending.has(end - 1) && told[end - 1]?.includes(": DELETE_PENDING ")) return run;
+  const end = told.findIndex((line, i) => line !== expected[i]) + 1 || undefined;
   assert.deepEqual(told.slice(0, end), expected.slice(0, end), `SEED=${seed} RUNS=1`);
   return run;
 }

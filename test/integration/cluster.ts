@@ -7,6 +7,7 @@ import { isFree } from "../../src/cli/free-port.js";
 import { localConfig, type LocalNode } from "../../src/cli/local-cluster.js";
 import { giveToService, isRoot, serviceDirectory, serviceNode, serviceUser } from "../service-user.js";
 import { START_POLL_MS, until } from "../until.js";
+import { metricsOf, undisturbed } from "./stalls.js";
 
 export { until };
 
@@ -33,7 +34,6 @@ function withDefaults(pairs: readonly string[], words: readonly string[]): strin
   return [...pairs.filter((_, i) => !words.includes(pairs[i - (i % 2)] ?? "")), ...words];
 }
 const STATE_WITHIN_MS = 60_000;
-const UNDISTURBED_TRIES_MAX = 5;
 
 /** Ports for each lane of tests that run side by side, from the first on. */
 const LANE_PORTS = 5_000;
@@ -255,10 +255,7 @@ export class TestCluster {
     return run(withDefaults(["--endpoints", this.endpoints, ...TIMEOUT_FLAGS], args));
   }
 
-  /**
-   * Who is who: the term, and which incarnation of each node is up. A machine that stalls for longer than a lease or an
-   * election changes it, and no test has asked for that.
-   */
+  /** The term, and which incarnation of each node is up. */
   private async standing(): Promise<string> {
     const addresses = this.nodes.filter(({ name }) => this.isRunning(name)).map(({ grpc }) => grpc);
     return until("the nodes say how things stand", STATE_WITHIN_MS, async () => {
@@ -271,21 +268,10 @@ export class TestCluster {
     });
   }
 
-  /**
-   * Runs what holds as long as the cluster stands still but for what `attempt` itself does to it. Where it fails, and
-   * leaders or leases have changed meanwhile, it has shown nothing and is made again, a few times; where it fails and
-   * nothing has changed, it has failed.
-   */
-  async undisturbed<T>(attempt: () => Promise<T>): Promise<T> {
-    for (let tries = 1; ; tries++) {
-      const before = await this.standing();
-      try {
-        return await attempt();
-      } catch (error) {
-        if (tries === UNDISTURBED_TRIES_MAX || (await this.standing()) === before) throw error;
-        console.log(`      (made again, leaders or leases have changed: ${String(error).split("\n")[0]})`);
-      }
-    }
+  /** See `undisturbed` in stalls.ts. */
+  undisturbed<T>(attempt: () => Promise<T>): Promise<T> {
+    const metrics = () => metricsOf(this.nodes.filter(({ name }) => this.isRunning(name)));
+    return undisturbed({ standing: () => this.standing(), metrics }, attempt);
   }
 
   /** The items of a list command. */

@@ -139,7 +139,9 @@ describe("put and get of 200 MB while nodes die", function () {
   ] as const) {
     // The third test begins with the same kill.
     itInSoak(`${verb} while the owner is killed -9`, () => transfer("a", [{ atPiece: 40, victim: owner }]));
-    it(`${verb} while the Raft leader is killed -9`, () => transfer("a", [{ atPiece: 40, victim: leader }]));
+    (verb === "put" ? it : itInSoak)(`${verb} while the Raft leader is killed -9`, () =>
+      transfer("a", [{ atPiece: 40, victim: leader }]),
+    );
     it(`${verb} while one is killed -9 and, after it is back, another`, () =>
       transfer("a", [
         { atPiece: 40, victim: owner },

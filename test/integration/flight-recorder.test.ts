@@ -3,6 +3,7 @@ import { connect, type Handle, type Session } from "../../src/client/index.js";
 import { askInTurn, REPEAT_AFTER_MS } from "../../src/admin/ask.js";
 import { TestCluster, until } from "./cluster.js";
 import { repeats } from "../soak.js";
+import { noteRepeat } from "../repeated.js";
 
 /** A failover as `holdfast failovers -o json` shows it. */
 interface Row {
@@ -135,7 +136,7 @@ describe("flight recorder: the phases add up to what a client saw", function () 
         return run;
       } catch (disagreement) {
         if (tries === TRIES_MAX) throw disagreement;
-        console.error(`      (once more: ${String(disagreement)})`);
+        noteRepeat(String(disagreement));
         await restart(run.from);
       }
     }

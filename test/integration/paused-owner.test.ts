@@ -10,6 +10,7 @@ import { realClock, realRandom } from "../../src/runtime/index.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
 import { TestCluster, until } from "./cluster.js";
+import { noteRepeat } from "../repeated.js";
 
 const TRIES = Number(process.env["PAUSED_TRIES"] ?? 1);
 const PIECE = 64 * 1024;
@@ -100,6 +101,7 @@ async function pauseOwner(
     // Where this process was held until all was answered, nothing was queued when the owner was stopped.
     if (result.acknowledged < PIECES) return result;
     assert.ok(tries < VOID_MAX, "every write was answered before the owner was stopped");
+    noteRepeat("every write was answered before the owner was stopped");
     await restarted(cluster);
   }
 }

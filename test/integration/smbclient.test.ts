@@ -13,11 +13,11 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
+import { askAny } from "../../src/admin/ask.js";
 import { sambaConfig } from "../protocols/smb/samba.js";
 import { ended, run, until } from "./cluster.js";
+import * as stalls from "./stalls.js";
 import { NODES, Offset, startUp } from "./up.js";
-
-const TRIES_MAX = 3;
 
 describe("holdfast up, for the user demo", function () {
   this.timeout(180_000);
@@ -45,18 +45,18 @@ describe("holdfast up, for the user demo", function () {
 
   /** A machine that stalls for longer than a lease ends what these clients have open: then, and only then, once more. */
   function undisturbed(attempt: () => Promise<void>): () => Promise<void> {
-    return async () => {
-      for (let tries = 1, known = 0; ; tries++) {
-        try {
-          return await attempt();
-        } catch (error) {
-          const { items } = JSON.parse(await cli("failovers", "-o", "json")) as { items: unknown[] };
-          if (tries === TRIES_MAX || items.length === known) throw error;
-          known = items.length;
-          console.log(`      (made again, a node has lost its lease: ${String(error).split("\n")[0]})`);
-        }
-      }
+    const nodes = NODES.map((node) => ({
+      name: `n${node + 1}`,
+      http: `127.0.0.1:${base + Offset.HTTP + node}`,
+    }));
+    const endpoints = NODES.map((node) => `127.0.0.1:${base + node}`);
+    const standing = async () => {
+      const listed = await until("the nodes are listed", 60_000, () =>
+        askAny({ endpoints, timeoutMs: 5_000 }, "ListNodes", {}),
+      );
+      return JSON.stringify(listed.nodes?.map(({ incarnation, status }) => [incarnation, status]));
     };
+    return () => stalls.undisturbed({ standing, metrics: () => stalls.metricsOf(nodes) }, attempt);
   }
 
   it(

@@ -54,6 +54,12 @@ describe(".ci/run", function () {
     assert.match(lines.at(-3) ?? "", /^Both tiers took/);
   });
 
+  it("counts and names the tests that were repeated", () => {
+    const { lines } = ci("echo 3 passed, 0 failed", "echo REPEATED a: b; echo 4 passed, 0 failed");
+    assert.match(lines.at(-3) ?? "", /had failed: 1$/);
+    assert.equal(lines.at(-2), "REPEATED a: b");
+  });
+
   it("counts a tier that ends without a result as a failure", () => {
     const { status, lines } = ci("echo 3 passed, 0 failed", "exit 2");
     assert.deepEqual(

@@ -46,6 +46,12 @@ describe("a job of the test runner", function () {
     assert.match(result.output, /^SOAK ONLY takes long$/m);
   });
 
+  it("names each repeat with its test", async () => {
+    const module = JSON.stringify(servicePath(join(root, "dist", "test", "repeated.js")));
+    const { repeated } = await run(`it("a", () => require(${module}).noteRepeat("n1 stalled\\nmore"));`);
+    assert.deepEqual(repeated, ["a: n1 stalled"]);
+  });
+
   it("fails if its process dies, during its tests or after them", async () => {
     const during = await run('it("dies", () => process.kill(process.pid, "SIGKILL"));');
     assert.deepEqual(during.failed, ["ended without a report (SIGKILL)"]);

@@ -15,6 +15,8 @@ export interface Result {
   /** One line for each. */
   readonly failed: readonly string[];
   readonly skipped: readonly string[];
+  /** One line for each time that a test tried again. */
+  readonly repeated?: readonly string[];
   /** All that the job has printed, with its failures in full. */
   readonly output: string;
 }
@@ -29,6 +31,7 @@ interface Report {
   readonly passes: number;
   readonly failed: readonly string[];
   readonly skipped: readonly string[];
+  readonly repeated: readonly string[];
 }
 
 /** Bounds against hangs, far above what any job or test needs. */
@@ -106,7 +109,7 @@ function count({ ok, how, output }: Ending, report: Report | null): Result {
   if (report === null) return { passed: 0, failed: [`ended without a report (${how})`], skipped: [], output };
   const failed = [...report.failed];
   if (!ok && failed.length === 0) failed.push(`ended badly after its last test (${how})`);
-  return { passed: report.passes, failed, skipped: report.skipped, output };
+  return { passed: report.passes, failed, skipped: report.skipped, repeated: report.repeated, output };
 }
 
 /** "N passed, N failed", with ", N skipped" if there are any: the form of the last line of a run. */

@@ -91,6 +91,7 @@ async function run(job: Job, slot: Slot): Promise<void> {
   runs.push({ job, began, ended: performance.now() });
   const failures = result.failed.map((title) => `FAILED ${name}: ${title}`);
   if (failures.length > 0) failures.push(`Repeat it: ${commandOf(job)}`);
+  summary.push(...(result.repeated ?? []).map((line) => `REPEATED ${name}: ${line}`));
   summary.push(...result.skipped.map((title) => `SKIPPED ${name}: ${title}`), ...failures);
   const seed = ["SEED", "SEEDS"].map((key) => (env?.[key] ? `, ${key}=${env[key]}` : "")).join("");
   console.log(`== ${name}: ${tally([result])} in ${secondsSince(began)}${seed}`);
@@ -160,6 +161,7 @@ if (minutes === null) {
     `${new Set(runs.map(({ job }) => job.name)).size} of ${jobs.length} jobs got new seeds, in ${runs.length} runs.`,
   );
 for (const line of summary) console.log(line);
+console.log(`Repeats of tests that had failed: ${results.flatMap(({ repeated }) => repeated ?? []).length}`);
 console.log(`\n${tally(results)}`);
 const hadPassed = progress !== null && jobs.length === 0;
 const isGreen =

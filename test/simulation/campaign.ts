@@ -66,7 +66,8 @@ export class Campaign {
     return this.unreached();
   }
 
-  private unreached(): string[] {
+  /** Listed situations that no seed has reached so far. */
+  unreached(): string[] {
     return this.world.situations.filter((name) => !this.tally.situations.has(name));
   }
 

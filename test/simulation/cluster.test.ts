@@ -1,13 +1,14 @@
 import assert from "node:assert/strict";
-import { repeats, seedOr, SOAK } from "../soak.js";
+import { itInSoak, repeats, seedOr, SOAK } from "../soak.js";
 import { Campaign, printFailure } from "./campaign.js";
 import { clusterWorld, posixWorld, sceneWorld } from "./worlds.js";
 
-const FIXED_SEEDS = 6;
+const FIXED_SEEDS = repeats(3, 6);
 /** Seed 2 is a short one. */
 const TWICE = SOAK ? [2, 3, 6] : [2];
+const RARE_SEEDS = 3;
 const FURTHER_SEEDS = 30;
-const SCENE_SEEDS = repeats(2, 8);
+const SCENE_SEEDS = repeats(1, 8);
 /** A change of the product moves what a seed does: more are run while something is not reached. */
 const SCENE_SEEDS_MAX = 20;
 
@@ -23,13 +24,23 @@ describe("simulation of the whole product", () => {
     assert.ok(all.acknowledgedWrites > 100);
   });
 
-  it("every listed situation is reached by these seeds, or by those that are known for it", async () => {
+  it("the first of the seeds that are known for rare situations pass", async () => {
     const before = all.failures.length;
-    await all.reachSituations();
+    for (const seed of clusterWorld.situationSeeds.slice(0, RARE_SEEDS)) await all.run(seed, false);
     for (const report of all.failures.slice(before)) printFailure(report);
     assert.equal(all.failures.length, before);
-    assert.deepEqual(all.missingSituations(), []);
   });
+
+  itInSoak(
+    "every listed situation is reached by these seeds, or by those that are known for it",
+    async () => {
+      const before = all.failures.length;
+      await all.reachSituations();
+      for (const report of all.failures.slice(before)) printFailure(report);
+      assert.equal(all.failures.length, before);
+      assert.deepEqual(all.missingSituations(), []);
+    },
+  );
 
   it("scenes pass, the same way twice, and reach what they are for", async () => {
     const scenes = new Campaign(sceneWorld);

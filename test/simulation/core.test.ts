@@ -28,6 +28,7 @@ const REGRESSIONS_WITH_EXTRA_FAULTS: readonly (readonly [seed: number, found: st
   ],
 ];
 
+const FIXED_SEEDS = repeats(200, 400);
 const FURTHER_SEEDS = repeats(1, 200);
 
 describe("simulation of the consensus core", () => {
@@ -44,12 +45,12 @@ describe("simulation of the consensus core", () => {
 
   it("a fixed set of seeds reaches every listed situation, the same way twice", async () => {
     const campaign = new Campaign(coreWorld);
-    for (let seed = 1; seed <= coreWorld.seedsForSituations; seed++)
-      await campaign.run(seed, seed % 40 === 0);
+    const last = () => (campaign.unreached().length > 0 ? coreWorld.seedsForSituations : FIXED_SEEDS);
+    for (let seed = 1; seed <= last(); seed++) await campaign.run(seed, seed % 40 === 0);
     for (const report of campaign.failures) printFailure(report);
-    assert.deepEqual(campaign.missingSituations(), []);
+    assert.deepEqual(campaign.unreached(), []);
     assert.equal(campaign.failures.length, 0);
-    assert.ok(campaign.repeated >= 10);
+    assert.ok(campaign.repeated >= FIXED_SEEDS / 40);
   });
 
   const first = seedOr(1_000_000);

@@ -6,7 +6,7 @@ import { Campaign, printFailure } from "./campaign.js";
 import { tryMutant } from "./mutants.js";
 import { fenceWorld } from "./worlds.js";
 
-const SEEDS = repeats(2, 8);
+const SEEDS = repeats(1, 8);
 /** A change of the product moves what a seed does: more are run while something is not reached. */
 const SEEDS_MAX = 30;
 /** Of the processor. */

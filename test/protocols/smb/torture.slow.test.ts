@@ -6,6 +6,7 @@ import { dirname, join } from "node:path";
 import { PASSWORD } from "./client.js";
 import { LoopbackNodes } from "./loopback.js";
 import { sambaConfig } from "./samba.js";
+import { noteRepeat } from "../../repeated.js";
 
 /** So many tests of each suite have to pass, whatever becomes of the list. */
 const GATES: Readonly<Record<string, number>> = {
@@ -162,8 +163,7 @@ describe("SMB: the tests of Samba", () => {
     const unexpected = () => expected.filter(({ name, result }) => came.get(name)?.split(" ")[0] !== result);
     await run(groupsOf(expected), LANES);
     for (const lanes of LANES_AGAIN) {
-      for (const { name } of unexpected())
-        console.log(`      (again: ${name}: ${came.get(name) ?? "did not end"})`);
+      for (const { name } of unexpected()) noteRepeat(`${name}: ${came.get(name) ?? "did not end"}`);
       await run(unexpected().map(alone), lanes);
     }
     rmSync(directory, { recursive: true });
