@@ -117,8 +117,8 @@ function ignoreInternalFiles() {
   for (const directory of new Set(filesIn(top).map((file) => dirname(file)))) {
     const name = relative(top, directory).replaceAll(sep, "/");
     // The declarations of protobufjs are few, and import each other in their own way.
-    if (name.split("/")[0] === "gen") continue;
-    const modules = ["bundle", "wire", "console/page"].includes(name) ? [] : ["/*.js"];
+    if (name.startsWith("gen/")) continue;
+    const modules = ["bundle", "gen", "wire", "console/page"].includes(name) ? [] : ["/*.js"];
     const kept = [...reached].filter((file) => dirname(file) === directory);
     const lines = [...modules, "/*.d.ts", ...kept.map((file) => `!/${basename(file)}`)];
     writeFileSync(join(directory, ".npmignore"), `${lines.join("\n")}\n`);
