@@ -4,7 +4,7 @@ import { FORMATS } from "./context.js";
 /** Values that a command checks itself, in its own words. */
 const VALUES: Readonly<Record<string, readonly string[]>> = {
   "--output": FORMATS,
-  "--storage": ["ceph", "gluster", "nfs", "other", "local"],
+  "--storage": ["ceph", "gluster", "nfs", "other", "local", "none"],
 };
 
 /** An option that takes a value: one of `words`, a file's name, or what no script can know. */

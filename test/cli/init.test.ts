@@ -101,6 +101,35 @@ describe("holdfast init", () => {
     assert.deepEqual(said.match(/turns \w+ on/g), ["turns dav on"]);
   });
 
+  it("makes coordinators alone of hosts without storage, which listen for no file protocol", async () => {
+    await init(context, { ...defaults(), host });
+    assert.doesNotMatch(said, /warning|note|mount|passwd/);
+    const plan = read("cluster.yaml");
+    const refreshWith = (text: string) => {
+      writeFileSync(at("cluster", "cluster.yaml"), plan.replace("  shares: []\n", text));
+      return refresh();
+    };
+    await refreshWith("  smb: { encrypt: true }\n");
+    const { shares, shareRoots, smb, dav, fence, console } = configOf("n2");
+    assert.deepEqual(
+      [shares, shareRoots, smb, dav, fence.ceph, console?.listen],
+      [[], [], undefined, undefined, undefined, "192.0.2.2:7801"],
+    );
+    assert.ok(!existsSync(at("cluster", "n2", "keepalived.conf")));
+    for (const [text, field] of [
+      ["  shares: [{ name: demo, path: /mnt/ceph fs/demo }]\n", "settings.shares"],
+      ["  fence: { ceph: {} }\n", "settings.fence.ceph"],
+      ["virtualIp: 192.0.2.10\n", "virtualIp"],
+    ] as const)
+      await assert.rejects(refreshWith(text), { message: `${field} needs storage, and storage is none` });
+    for (const [more, why] of [
+      [{ share: ["demo"] }, /--storage is required with --share/],
+      [{ storage: "none", vip: ["192.0.2.10"] }, /--storage is required with --vip/],
+      [{ storage: "ceph" }, /--share is required with --storage/],
+    ] as const)
+      await assert.rejects(init(context, { ...defaults(), dir: at("other"), host, ...more }), why);
+  });
+
   it("takes the last of two --vip with one address", async () => {
     await run({ vip: ["192.0.2.10", "192.0.2.10/25"] });
     assert.match(read("cluster.yaml"), /^virtualIp: 192.0.2.10\/25$/m);

@@ -72,6 +72,7 @@ export function configOf(plan: Plan, host: PlannedHost, data = DATA): Record<str
   for (const [key, value] of Object.entries(plan.settings))
     if (value === null) delete config[key];
     else config[key] = key in sections && typeof value === "object" ? { ...sections[key], ...value } : value;
+  if (plan.storage === "none") for (const key of ["shareRoots", "smb", "nfs", "dav"]) delete config[key];
   return config;
 }
 

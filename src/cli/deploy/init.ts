@@ -89,6 +89,14 @@ const OF_PLAN = [
   "fenceCommand",
   "markDown",
 ] as const;
+/** The flags that only a cluster with shares has a use for. */
+const NEED_STORAGE = {
+  share: "--share",
+  modes: "--modes",
+  nfs: "--nfs",
+  vip: "--vip",
+  glusterVolume: "--gluster-volume",
+} as const;
 
 /** `holdfast init`: writes a cluster directory. Contacts no host. */
 export async function init(
@@ -152,7 +160,8 @@ export async function init(
     context.say(`warning: ${text}`);
   if (plan.hosts.length < 3)
     context.say("warning: with fewer than three hosts, the failure of one stops the cluster");
-  if (plan.hosts.length > 1 && (fence?.ceph ?? fence?.gluster ?? fence?.command) === undefined)
+  const hasStorage = plan.storage !== "none";
+  if (hasStorage && plan.hosts.length > 1 && (fence?.ceph ?? fence?.gluster ?? fence?.command) === undefined)
     context.say(
       "warning: without a fence, a dead host's files stay blocked, and its late writes can land. See docs/operating/fencing.md",
     );
@@ -178,6 +187,9 @@ export async function init(
   const passwords = [...new Set([ADMIN, ...exported])].map(
     (name) => `  holdfast users passwd ${quoted(name)}`,
   );
+  const forNewCluster = hasStorage
+    ? [...passwords, "On a client:", ...mountCommands(reach, shares)]
+    : ["The hosts are coordinators alone, without storage. To add shares: docs/operating/setting-up.md"];
   context.out(
     [
       `Wrote ${shown(directory.path)}. Keep it: it holds the key of the CA.`,
@@ -196,7 +208,7 @@ export async function init(
         ? []
         : [`  export HOLDFAST_CONTEXT=${quoted(directory.contextFile)}`]),
       "  holdfast status",
-      ...(options.refresh ? [] : [...passwords, "On a client:", ...mountCommands(reach, shares)]),
+      ...(options.refresh ? [] : forNewCluster),
     ].join("\n"),
   );
   return EXIT.ok;
@@ -212,11 +224,9 @@ export function installCommands(directory: ClusterDirectory, host: PlannedHost):
 }
 
 async function planOf(options: InitOptions, resolve: Resolver): Promise<Plan> {
-  for (const flag of ["host", "share", "storage"] as const)
-    if (options[flag] === undefined) throw usageError(`--${flag} is required`, HELP);
-  const hosts = await Promise.all(
-    (options.host ?? []).map((word, i) => hostOf(word, i + 1, "--host", resolve)),
-  );
+  if (options.host === undefined) throw usageError("--host is required", HELP);
+  const storage = storageOf(options);
+  const hosts = await Promise.all(options.host.map((word, i) => hostOf(word, i + 1, "--host", resolve)));
   const mount = posix.normalize(options.mount).replace(/(?<=.)\/$/, "");
   const shares = (options.share ?? []).map((word): LocalShare => {
     const [, name = word, path = word] = /^([^=]*)=(.*)$/s.exec(word) ?? [];
@@ -224,7 +234,7 @@ async function planOf(options: InitOptions, resolve: Resolver): Promise<Plan> {
   });
   await checkShares(shares);
   const fence = fenceOf(options);
-  const { name, storage, uid, vip = [] } = options;
+  const { name, uid, vip = [] } = options;
   // A name server rotates the addresses of a name.
   const resolved = async (word: string) =>
     isDnsName(word) ? (await addressesOf(word, "--vip", resolve)).sort() : word;
@@ -266,6 +276,23 @@ async function planOf(options: InitOptions, resolve: Resolver): Promise<Plan> {
     },
     HELP,
   );
+}
+
+/** Without `--storage`, the hosts are coordinators alone. */
+function storageOf(options: InitOptions): string {
+  const { storage = "none", share } = options;
+  if (storage !== "none" && share === undefined)
+    throw usageError(
+      "--share is required with --storage",
+      "add it, or leave both out for coordinators alone",
+    );
+  for (const [field, flag] of Object.entries(NEED_STORAGE))
+    if (storage === "none" && options[field as keyof typeof NEED_STORAGE] !== undefined)
+      throw usageError(
+        `--storage is required with ${flag}`,
+        "add --storage ceph, gluster, nfs, other or local",
+      );
+  return storage;
 }
 
 function withClientAddresses(hosts: readonly PlannedHost[], words: readonly string[]): PlannedHost[] {

@@ -28,7 +28,7 @@ export function checkBeforeInstall(config: NodeConfig, site: Site): void {
   for (const [what, path] of Object.entries({
     Holdfast: PROGRAM,
     "Node.js": process.execPath,
-    "the storage": site.mount,
+    ...(site.storage !== "none" && { "the storage": site.mount }),
   })) {
     const real = attempt(["realpath", "--canonicalize-missing", path], STORAGE_LIMIT).stdout.trim() || path;
     const hidden = HIDDEN.find((directory) => isWithin(directory, real));

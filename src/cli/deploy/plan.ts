@@ -4,7 +4,7 @@ import { configSchema } from "../../node/config-schema.js";
 import { name, oneOrMore } from "../../node/schema/fields.js";
 import { problemOf, type Wording } from "../../node/schema/problems.js";
 import { respelled } from "../../node/schema/spellings.js";
-import { fieldsOf } from "../../node/schema/structure.js";
+import { fieldsOf, isMapping } from "../../node/schema/structure.js";
 import { isUnspecified } from "../../wire/address.js";
 import { HoldfastError } from "../../wire/errors.js";
 import { usageError } from "../usage-error.js";
@@ -51,8 +51,11 @@ const hostSchema = z.strictObject({
 /** What `install` needs to know besides the node's configuration. */
 export const siteSchema = z.strictObject({
   storage: z
-    .enum(["ceph", "gluster", "nfs", "other", "local"], "ceph, gluster, nfs, other or local")
-    .describe("The kind of storage, which `install` checks the mount against. `local` is for one host."),
+    .enum(["ceph", "gluster", "nfs", "other", "local", "none"], "ceph, gluster, nfs, other, local or none")
+    .describe(
+      "The kind of storage, which `install` checks the mount against. `local` is for one host. " +
+        "With `none` the hosts are [coordinators alone](../operating/setting-up.md#coordinators-alone): they have no shares and no virtual IP, and `mount` and the ports of SMB, WebDAV and NFS are not used.",
+    ),
   mount: z
     .string()
     .regex(/^\/\P{Cc}+$/u, "an absolute path other than /")
@@ -170,9 +173,25 @@ export function checkPlan(raw: unknown, next: string): Plan {
   );
   if (owner !== undefined)
     throw usageError(`the virtual IP is the address of ${owner.name}`, "choose an address that no host has");
+  checkWithoutStorage(plan);
   checkClientAddresses(plan);
   checkVrrpIds(plan);
   return plan;
+}
+
+function checkWithoutStorage({ storage, virtualIp, settings: { shares, fence } }: Plan): void {
+  if (storage !== "none") return;
+  const given = Object.entries({
+    "settings.shares": Array.isArray(shares) && shares.length > 0,
+    "settings.fence.ceph": isMapping(fence) && fence["ceph"],
+    "settings.fence.gluster": isMapping(fence) && fence["gluster"],
+    virtualIp,
+  }).find(([, value]) => value);
+  if (given !== undefined)
+    throw usageError(
+      `${given[0]} needs storage, and storage is none`,
+      "set storage to ceph, gluster, nfs or other in cluster.yaml",
+    );
 }
 
 /** Hosts that send VRRP in different networks do not hear each other. */

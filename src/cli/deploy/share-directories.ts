@@ -18,6 +18,7 @@ const MOUNT_IT = "mount the shared storage there, as in docs/operating/storage.m
 
 /** Throws unless the storage is mounted and open to the account. Returns the creation of the shares' missing directories. */
 export function shareDirectories({ shares }: NodeConfig, site: Site, account: Account): Change[] {
+  if (site.storage === "none") return [];
   nearestDirectory(site.mount, site, account);
   return shares.flatMap(({ path, ...share }) => {
     const nearest = nearestDirectory(path, site, account);

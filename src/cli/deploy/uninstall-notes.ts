@@ -16,6 +16,7 @@ const optional = <T extends z.ZodType>(schema: T) => schema.optional().catch(und
 const fieldsSchema = z.object({
   name: optional(z.string()),
   data: optional(z.string()),
+  shares: optional(z.array(z.unknown())),
   shareRoots: optional(z.array(z.string())),
   audit: optional(z.object({ file: z.string() })),
   fence: optional(fenceSchema),
@@ -31,12 +32,14 @@ function installedFields(): z.infer<typeof fieldsSchema> {
 
 /** Call it before anything is removed. It does not look at the shared storage, which may hang. */
 export function dataNotes(): { kept: string[]; next: string[] } {
-  const { name, data = DATA, shareRoots = [], audit, fence } = installedFields();
+  const { name, data = DATA, shares = [], shareRoots = [], audit, fence } = installedFields();
   const user = lineOf(String(contentOf(unitFile(UNITS[0])) ?? ""), "User=");
   const directory = resolve(ETC, data);
+  const isCoordinatorAlone = name !== undefined && shares.length + shareRoots.length === 0;
   const kept = [
     existsSync(directory) && `the data directory ${directory}`,
-    `the shares${shareRoots.length > 0 ? ` in ${shareRoots.join(", ")}` : ""}, and their mounts`,
+    !isCoordinatorAlone &&
+      `the shares${shareRoots.length > 0 ? ` in ${shareRoots.join(", ")}` : ""}, and their mounts`,
     audit && `the audit log ${resolve(ETC, audit.file)}`,
     user && `the user ${user}, who owns the data`,
   ];
