@@ -16,6 +16,8 @@ export interface Policy {
   /** Whether the share has `acls` or `modes`. */
   hasFilePermissions?(share: string): boolean;
   exposureOf?(share: string): Exposure | undefined;
+  /** `tls.keyGroups`: the certificates of each group of file servers whose resume keys are private. */
+  keyGroups?(): Readonly<Record<string, readonly string[]>> | undefined;
 }
 
 /** The caller of an RPC. */
@@ -57,6 +59,20 @@ export class Subject {
   /** What others have open may be in a directory whose ACL or mode keeps the caller out, or in a hidden share. */
   seesPaths(share: string): boolean {
     return this.is("operator") || (this.lists(share) && !this.policy.hasFilePermissions?.(share));
+  }
+
+  /** The private groups of file servers that list this certificate. */
+  ownGroups(): string[] {
+    const groups = Object.entries(this.policy.keyGroups?.() ?? {});
+    return groups.filter(([, names]) => names.includes(this.principal)).map(([group]) => group);
+  }
+
+  /** The private groups whose resume keys it may neither read nor have. An operator's snapshot has them all. */
+  deniedGroups(): string[] {
+    const groups = this.policy.keyGroups?.();
+    if (groups === undefined || this.is("operator")) return [];
+    const own = this.ownGroups();
+    return Object.keys(groups).filter((group) => !own.includes(group));
   }
 
   /** Why it may not use `what`, which is for `who`; null when it may. */

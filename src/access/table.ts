@@ -34,6 +34,7 @@ export const RPCS: Readonly<Record<string, Rows>> = {
     ClaimKey: "client",
     StoreKey: "client",
     ReleaseKey: "client",
+    HandOverKey: "client",
     GetKey: "client",
     BeginEffect: "client",
     FinishEffect: "client",
@@ -68,6 +69,7 @@ export const RPCS: Readonly<Record<string, Rows>> = {
     ListHandles: "client",
     ListLocks: "client",
     ListWaits: "client",
+    ListKeys: "client",
     ListEvents: "client",
     ListFailovers: "client",
     ListOperations: "client",
@@ -78,6 +80,7 @@ export const RPCS: Readonly<Record<string, Rows>> = {
     Transfer: "operator",
     CancelOperation: "operator",
     ScheduleNode: "operator",
+    RemoveServer: "operator",
     MoveLeader: "operator",
     MoveAddresses: "operator",
     ChangeMembers: "operator",
@@ -108,6 +111,7 @@ export const COMMANDS: Rows = {
   claimKey: "client",
   storeKey: "client",
   releaseKey: "client",
+  handOverKey: "client",
   beginEffect: "client",
   finishEffect: "client",
 
@@ -154,6 +158,8 @@ export const COMMANDS: Rows = {
   expireHandle: "nobody",
   expireBreak: "nobody",
   expireKey: "nobody",
+  recallKeys: "nobody",
+  moveKeys: "nobody",
   forceClose: "nobody",
   beginOperation: "nobody",
   endOperation: "nobody",
@@ -163,6 +169,7 @@ export const COMMANDS: Rows = {
 
 export const QUERIES: Rows<BodyOf<v1.StateQuery>> = {
   key: "client",
+  keys: "client",
   nodes: "client",
   owned: "client",
   cluster: "client",

@@ -1,19 +1,40 @@
 /** What a caller is shown of the state: only shares that it may use, and nothing by which it could pass for another client. */
 import { createHash } from "node:crypto";
+import { ErrorCode, errorDetail } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import type { Subject } from "./subject.js";
 
 const NONE = new Uint8Array(0);
 
+export const PRIVATE_KEYS = errorDetail(
+  ErrorCode.PERMISSION_DENIED,
+  "these resume keys are of another group",
+  {
+    next: "use a certificate that tls.keyGroups lists for that group, or an operator's",
+  },
+);
+
 /** Events that name no file and no user. */
-const ABOUT_NO_FILE = /^(cluster|member|failover|(node|session|key|operation)-.*)$/;
+const ABOUT_NO_FILE = /^(cluster|member|failover|(node|session|operation)-.*)$/;
 
 export class View {
-  /** `shares`: the names of all that the cluster has. */
+  /** `shares`: the names of all that the cluster has. `groupOf`: a file server's group, if the server is known. */
   constructor(
     private readonly subject: Subject,
     private readonly shares: () => readonly string[],
+    private readonly groupOf: (server: string) => string | undefined = () => undefined,
   ) {}
+
+  /** Whether the caller may see this server's resume keys, their names included. */
+  readonly hasKeysOf = (server: string | null | undefined): boolean => {
+    const denied = this.subject.deniedGroups();
+    if (denied.length === 0) return true;
+    const group = this.groupOf(server ?? "");
+    return group !== undefined && !denied.includes(group);
+  };
+
+  readonly hasOperation = ({ items }: v1.IOperationRecord): boolean =>
+    (items ?? []).every(({ key, from }) => !key || this.hasKeysOf(from));
 
   readonly has = ({
     share,
@@ -67,7 +88,9 @@ export class View {
 
   readonly hasEvent = (event: v1.IEvent): boolean => {
     if (this.subject.is("operator")) return true;
-    if (event.effect?.key) return true;
+    if (event.effect?.key) return this.hasKeysOf(event.effect.owner);
+    if (event.kind?.startsWith("key-")) return this.hasKeysOf(event.key?.owner);
+    if (event.operation && !this.hasOperation(event.operation)) return false;
     const about = event.handle ?? event.effect ?? event.fileLocks ?? event.lockPrepare;
     if (about) return this.has(about);
     if (event.kind === "share") return this.mayRead(event.text);
@@ -88,7 +111,8 @@ export class View {
   };
 
   answer(response: v1.IStateAnswer): v1.IStateAnswer {
-    const { sessions, handles, leases, effects, pending, nodes, cluster } = response;
+    const { sessions, handles, leases, effects, pending, nodes, cluster, keys, operations } = response;
+    if (keys?.some(({ owner }) => !this.hasKeysOf(owner))) return { error: PRIVATE_KEYS };
     // A definition names paths and users. Operators get it from ListShares.
     const shares = (cluster?.shares ?? [])
       .filter(({ name }) => this.subject.lists(name ?? ""))
@@ -98,8 +122,12 @@ export class View {
       sessions: sessions?.map(this.session) ?? [],
       handles: handles?.filter(this.has).map(this.handle) ?? [],
       leases: leases?.filter(this.has).map(this.lease) ?? [],
-      effects: effects?.filter((effect) => effect.key || this.has(effect)).map(this.effect) ?? [],
+      effects:
+        effects
+          ?.filter((effect) => (effect.key ? this.hasKeysOf(effect.owner) : this.has(effect)))
+          .map(this.effect) ?? [],
       pending: pending?.filter(this.has).map((call) => ({ ...call, command: NONE })) ?? [],
+      operations: operations?.filter(this.hasOperation) ?? [],
       nodes: nodes?.map(this.node) ?? [],
       cluster: cluster ? { ...cluster, shares } : null,
     };

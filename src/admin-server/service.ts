@@ -6,7 +6,7 @@ import type {
   UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import { subjectOf } from "../access/subject.js";
-import type { View } from "../access/views.js";
+import { PRIVATE_KEYS, type View } from "../access/views.js";
 import { type Transfers, viewOf } from "../coordinator/index.js";
 import type { RejectedOpen } from "../filenode/files/rejected-opens.js";
 import { supports } from "../state/index.js";
@@ -15,6 +15,7 @@ import { toServiceError } from "../wire/grpc-errors.js";
 import type { v1 } from "../wire/index.js";
 import { rewordEvent } from "../wire/reword.js";
 import { closeHandle } from "./close-handle.js";
+import { listKeys, removeServer } from "./keys.js";
 import { listFailovers, listHandles, listLocks, listNodes, listOperations, listSessions } from "./lists.js";
 import { explain } from "./explain/index.js";
 import type { LeaderLog } from "./explain/leader-log.js";
@@ -73,12 +74,26 @@ export function adminHandlers(parts: AdminParts): UntypedServiceImplementation {
         return { waits: waits?.filter(view.has) ?? [] };
       }),
     ),
+    ListKeys: unary((request: v1.IListKeysRequest, call) =>
+      read((_stale, view) => listKeys(replica.state, request, view, othersFirst))(
+        { stale: request.stale ?? false },
+        call,
+      ),
+    ),
+    RemoveServer: unary(async (request: v1.IRemoveServerRequest) => {
+      await replica.readBarrier(deadline());
+      return removeServer(() => replica.state, request, command);
+    }),
     ListFailovers: unary(
       read((request, view) => ({
         failovers: listFailovers(replica.state, request).failovers?.map(view.failover) ?? [],
       })),
     ),
-    ListOperations: unary(read((request) => listOperations(replica.state, request))),
+    ListOperations: unary(
+      read((request, view) => ({
+        operations: listOperations(replica.state, request).operations?.filter(view.hasOperation) ?? [],
+      })),
+    ),
     ListMembers: unary(read(() => listMembers(replica))),
     ListSpace: unary(async (_request, call) => ({
       shares: (await parts.shareSpace()).filter(viewFor(call).has),
@@ -142,6 +157,7 @@ function stateFor(state: v1.INodeState, view: View): v1.INodeState {
 }
 
 function planFor(plan: v1.ITransferPlan, view: View): v1.ITransferPlan {
+  if (!view.hasOperation({ items: plan.items ?? [] })) throw HoldfastError.fromDetail(PRIVATE_KEYS);
   return {
     ...plan,
     candidates: plan.candidates?.map((each) => ({ ...each, reason: view.text(each.reason) })) ?? [],
@@ -174,6 +190,7 @@ async function explained(
     state: replica.state,
     events: events.map((event) => ({ ...event, text: rewordEvent(event.text ?? "", shares) })),
     shows: view.has,
+    showsKeysOf: view.hasKeysOf,
     nowMs: replica.clusterTimeMs(),
     leadership: leaders.view(),
   };

@@ -167,13 +167,13 @@ export function askFirst<M extends keyof AdminCalls>(
 }
 
 /** Lists that come in pages. */
-type Paged = "ListSessions" | "ListHandles" | "ListLocks" | "ListUsers";
+type Paged = "ListSessions" | "ListHandles" | "ListLocks" | "ListUsers" | "ListKeys";
 
 /** The pages of a list, one after the other. */
 export async function* pages<M extends Paged>(
   cluster: AskedCluster,
   method: M,
-  request: v1.IListRecordsRequest,
+  request: AdminCalls[M][0],
 ): AsyncGenerator<AdminCalls[M][1]> {
   let pageToken = "";
   do {

@@ -17,6 +17,8 @@ export interface AdminCalls {
   ListHandles: [v1.IListRecordsRequest, Decoded<v1.IListHandlesReply>];
   ListLocks: [v1.IListRecordsRequest, Decoded<v1.IListLocksReply>];
   ListWaits: [v1.IListRecordsRequest, Decoded<v1.IListWaitsReply>];
+  ListKeys: [v1.IListKeysRequest, Decoded<v1.IListKeysReply>];
+  RemoveServer: [v1.IRemoveServerRequest, Decoded<v1.IRemoveServerReply>];
   ListFailovers: [v1.IListRecordsRequest, Decoded<v1.IListFailoversReply>];
   ListOperations: [v1.IListRecordsRequest, Decoded<v1.IListOperationsReply>];
   PlanTransfer: [v1.ITransferRequest, Decoded<v1.ITransferPlan>];

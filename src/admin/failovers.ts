@@ -44,6 +44,7 @@ export function failoverRow(record: Decoded<v1.IFailoverRecord>) {
     operation: record.operationId,
     reason: record.reason,
     revision: record.revision,
+    keys: record.keys,
     formerOwners: record.from.split(",").filter(Boolean),
   };
 }

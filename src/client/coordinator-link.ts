@@ -26,6 +26,8 @@ interface Waiting {
   uncertain: boolean;
   sent: boolean;
   backoff: Backoff | null;
+  /** Why it was last told to come again. */
+  rejection: HoldfastError | null;
 }
 
 const PAUSE_FIRST_MS = 15;
@@ -93,12 +95,28 @@ export class CoordinatorLink {
         uncertain: false,
         sent: false,
         backoff: null,
+        rejection: null,
       };
       this.#waiting.set(id, call);
       this.#armSweep();
       if (this.#stream !== null) this.#send(call);
       else this.#connect();
     });
+  }
+
+  /** The node that has the calls. If there is none, the result is empty, and the link looks for one. */
+  address(): string {
+    if (this.#stream === null) this.#connect();
+    return this.#address;
+  }
+
+  learn(addresses: readonly string[]): void {
+    this.#endpoints.learn(addresses);
+  }
+
+  /** Turns to another node if the calls are at this one, which responds but has no quorum. */
+  leave(address: string): void {
+    if (this.#stream !== null && address === this.#address) this.#down(true);
   }
 
   close(): void {
@@ -233,6 +251,7 @@ export class CoordinatorLink {
   #later(call: Waiting, error: HoldfastError): void {
     call.backoff ??= new Backoff(this.#runtime.random, PAUSE_FIRST_MS, PAUSE_MAX_MS);
     call.sent = false;
+    call.rejection = error;
     this.#runtime.scheduler.after(Math.max(error.extras.retryAfterMs ?? 0, call.backoff.next()), () => {
       if (!this.#waiting.has(call.id) || call.sent) return;
       if (this.#stream !== null) this.#send(call);
@@ -256,6 +275,7 @@ export class CoordinatorLink {
     const [code, what] = open
       ? [ErrorCode.OUTCOME_UNKNOWN, "it may or may not have happened"]
       : [ErrorCode.DEADLINE_EXCEEDED, "it was not done"];
-    call.reject(new HoldfastError(code, `no response from a coordinator before the deadline: ${what}`));
+    const why = call.rejection === null ? "" : ` (last told: ${call.rejection.message})`;
+    call.reject(new HoldfastError(code, `no response from a coordinator before the deadline${why}: ${what}`));
   }
 }

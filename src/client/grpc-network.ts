@@ -104,8 +104,10 @@ export class GrpcClientNetwork implements ClientNetwork {
     timeoutMs: number,
     events: StreamEvents<v1.IHeartbeatResponse>,
   ): Promise<ClientStream<v1.IHeartbeatRequest>> {
-    const client = await this.#ready(address, timeoutMs);
-    return this.#duplex(client, address, services.Coordinator["Heartbeat"] as Method, events);
+    // On a connection of their own, heartbeats wait behind no calls or events.
+    const key = `${address}#heartbeats`;
+    const client = await this.#ready(address, timeoutMs, key);
+    return this.#duplex(client, key, services.Coordinator["Heartbeat"] as Method, events);
   }
 
   openWitness(
@@ -113,7 +115,23 @@ export class GrpcClientNetwork implements ClientNetwork {
     request: v1.IWitnessRequest,
     events: StreamEvents<v1.IWitnessNotice>,
   ): ClientStream<never> {
-    const method = services.Witness["Register"] as Method;
+    return this.#serverStream(address, services.Witness["Register"] as Method, request, events);
+  }
+
+  openWatch(
+    address: string,
+    request: v1.IWatchRequest,
+    events: StreamEvents<v1.IWatchResponse>,
+  ): ClientStream<never> {
+    return this.#serverStream(address, services.Coordinator["Watch"] as Method, request, events);
+  }
+
+  #serverStream<In>(
+    address: string,
+    method: Method,
+    request: object,
+    events: StreamEvents<In>,
+  ): ClientStream<never> {
     const client = this.#client(address);
     const call = client.makeServerStreamRequest(
       method.path,

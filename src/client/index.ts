@@ -16,7 +16,8 @@ import { nullLog, nullMeter } from "../runtime/null.js";
 import { realRandom } from "../runtime/random.js";
 import { SessionEngine } from "./engine.js";
 import { clientSecurity, GrpcClientNetwork } from "./grpc-network.js";
-import { type KeyServer, ResumeKeys } from "./keys.js";
+import type { KeyServerOptions } from "./key-server.js";
+import { ResumeKeys } from "./keys.js";
 import { type ClientOptions, resolveOptions } from "./options.js";
 import { Session } from "./session.js";
 import type { ClientNetwork } from "./transport-api.js";
@@ -30,7 +31,9 @@ export type { ConnectionState } from "./connection-table.js";
 export type { SessionEvents } from "./events.js";
 export { clientCredentials, GrpcClientNetwork } from "./grpc-network.js";
 export { Handle, type ByteRange, type FileAttributes, type LockGrant, type LockOptions } from "./handle.js";
-export { ResumeKeys, type KeyCallOptions, type KeyServer } from "./keys.js";
+export type { EffectContext, KeyRequest, ResolveEffect } from "./key-requests.js";
+export type { KeyServer, KeyServerOptions } from "./key-server.js";
+export { ResumeKeys, type KeyCallOptions } from "./keys.js";
 export type { ClientOptions, ClientTls } from "./options.js";
 export type { NewFile } from "./new-directory.js";
 export type { Outcome } from "./outcomes.js";
@@ -71,12 +74,11 @@ export async function connectOver(
 }
 
 /** Resume keys for a file server of one's own; see `ResumeKeys`. Connects at the first call. */
-export function connectKeys(options: ClientOptions & KeyServer): ResumeKeys {
+export function connectKeys(options: ClientOptions & KeyServerOptions): ResumeKeys {
   const runtime = processRuntime();
-  const { server, incarnation, ...client } = options;
-  const settings = resolveOptions(client);
+  const settings = resolveOptions(options);
   const network = new GrpcClientNetwork(runtime.clock, clientSecurity(options.tls));
-  return new ResumeKeys(network, runtime, settings, { server, incarnation }, () => network.close());
+  return new ResumeKeys(network, runtime, settings, options, () => network.close());
 }
 
 /** Clock, timers and randomness of this process; timers keep it alive while calls wait. */

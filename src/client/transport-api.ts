@@ -31,6 +31,12 @@ export interface ClientNetwork {
     timeoutMs: number,
     events: StreamEvents<v1.IHeartbeatResponse>,
   ): Promise<ClientStream<v1.IHeartbeatRequest>>;
+  /** The events of one coordinator. Without it, a file server hears of no key that it gains or should release. */
+  openWatch?(
+    address: string,
+    request: v1.IWatchRequest,
+    events: StreamEvents<v1.IWatchResponse>,
+  ): ClientStream<never>;
 }
 
 /** Receives what a stream brings; `onClosed` comes exactly once, last. */

@@ -2,11 +2,15 @@ import type { Subject } from "../access/subject.js";
 import { COMMANDS, QUERIES, whoMay } from "../access/table.js";
 import { View } from "../access/views.js";
 import type { Replica } from "../replica/api.js";
+import { groupOf } from "../state/index.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
 import { bodyOf } from "./command-gate.js";
 
-/** Why this caller may not send the command: it is not for callers of its kind, or speaks in the name of another. */
+/**
+ * Why this caller may not send the command: it is not for callers of its kind, or speaks in the name of another.
+ * A claim that may go on gets the groups that are closed to the caller: only the state knows whose the key is by then.
+ */
 export function rejectCommand(subject: Subject, command: v1.ICommand): v1.IErrorDetail | null {
   const body = bodyOf(command);
   // The command gate says what is wrong with it.
@@ -18,13 +22,26 @@ export function rejectCommand(subject: Subject, command: v1.ICommand): v1.IError
     }
     return null;
   }
+  if (command.claimKey) command.claimKey.deniedGroups = subject.deniedGroups();
   const who = isAboutOurFiles(command) ? "member" : whoMay(COMMANDS, body);
   const said = spokenFor(command[body as keyof v1.ICommand] as Fields);
   return (
     (said === undefined ? null : rejectOtherName(subject, said, body)) ??
     subject.refusal(who, body)?.toDetail() ??
-    null
+    rejectGroup(subject, command.registerNode?.node)
   );
+}
+
+/** A server inherits the keys of its group. One that left its own group would take its keys out of that group's protection. */
+function rejectGroup(subject: Subject, node: v1.INodeRecord | null | undefined): v1.IErrorDetail | null {
+  if (!node?.foreign) return null;
+  const group = groupOf(node);
+  const own = subject.ownGroups();
+  if (own.length > 0 ? own.includes(group) : !subject.deniedGroups().includes(group)) return null;
+  const text = `tls.keyGroups does not have ${subject.principal} in the group ${JSON.stringify(group)}`;
+  subject.refused("registerNode", text);
+  const next = own.length > 0 ? `register with the group ${own.join(" or ")}` : "add it there, on every node";
+  return errorDetail(ErrorCode.PERMISSION_DENIED, text, { next });
 }
 
 /** A node that is not foreign is given sessions of clients. */
@@ -35,7 +52,14 @@ function isAboutOurFiles({ registerNode, beginEffect }: v1.ICommand): boolean {
 
 /** What this caller is shown. */
 export function viewOf(subject: Subject, replica: Pick<Replica, "state">): View {
-  return new View(subject, () => replica.state.cluster().shares.map(({ name }) => name ?? ""));
+  return new View(
+    subject,
+    () => replica.state.cluster().shares.map(({ name }) => name ?? ""),
+    (name) => {
+      const node = replica.state.node(name);
+      return node && groupOf(node);
+    },
+  );
 }
 
 /** Why this caller may not ask it. */

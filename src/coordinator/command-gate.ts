@@ -8,6 +8,7 @@ import {
 } from "../state/validate.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
+import { LEAVING } from "../wire/lease-term.js";
 import { limits } from "../wire/limits.js";
 
 type Body = NonNullable<v1.Command["body"]>;
@@ -18,9 +19,6 @@ type Bytes = Uint8Array | null | undefined;
 /** What is wrong with a command's fields: in words, or by the state's own rules, so that the log is spared what it would reject. */
 type Flaw = string | Problem;
 
-/** The cause that a stopping node gives for its own NodeDown. */
-export const LEAVING = "orderly stop";
-
 /**
  * What a file server may ask for, and what each field may be. All other commands belong to the cluster itself (its first
  * record, expiries, members) or to operators, and are rejected here.
@@ -30,6 +28,9 @@ const ALLOWED: { readonly [B in Body]?: (command: NonNullable<v1.ICommand[B]>) =
     if (!node) return "node is missing";
     if (!fitsNumber(node.incarnation) || !node.incarnation)
       return "node.incarnation must be a number from 1 to 2^53-1";
+    const { serverLeaseMsMin: min, serverLeaseMsMax: max } = limits;
+    if (node.leaseMs && (node.leaseMs < min || node.leaseMs > max))
+      return `node.leaseMs must be from ${min} to ${max}, and is ${node.leaseMs}`;
     return labelProblem("name", node.name);
   },
   // A node may say that it goes, for itself alone; that another one is down is for the cluster to find.
@@ -91,6 +92,7 @@ const ALLOWED: { readonly [B in Body]?: (command: NonNullable<v1.ICommand[B]>) =
   claimKey: (c) => keyed(c) ?? ofNode(c) ?? bytesProblem("state", c.state, limits.keyStateBytesMax),
   storeKey: (c) => keyed(c) ?? ofNode(c) ?? bytesProblem("state", c.state, limits.keyStateBytesMax),
   releaseKey: (c) => keyed(c) ?? ofNode(c),
+  handOverKey: (c) => keyed(c) ?? ofNode(c),
   freezeSession: fenced,
   moveSession: (c) => fenced(c) ?? (c.forced === true ? "forced is for operators" : null),
   notePauses: (c) => ofNode(c) ?? counted("pauses", c.pauses, limits.batchCommandsMax),

@@ -15,11 +15,13 @@ import type { CoordinatorConfig } from "./config.js";
 import { Departures } from "./departures.js";
 import { FailureDetector } from "./failure-detector.js";
 import { Fencing, type FencingHost } from "./fencing.js";
+import { HeartbeatRelay } from "./heartbeat-relay.js";
+import { keyPage } from "./key-pages.js";
 import { LaggingNodes } from "./lagging-nodes.js";
 import { LeasePromises, type Revocation } from "./lease-promises.js";
 import { isFailoverPaused } from "./pause.js";
 import { respondToQuery } from "./state-queries.js";
-import { WatchHub } from "./watch-hub.js";
+import { type Watch, WatchHub, type WatchSink } from "./watch-hub.js";
 
 /** How often nodes that have registered, and departures, are looked at. */
 const LOOK_MS = 600;
@@ -28,6 +30,8 @@ const LEASE_TICK_MS = 25;
 const REVOKED_REPEAT_MS = 100;
 /** By then, a revocation that leads to a failover has done so. */
 const LASTING_LEASES = 4;
+/** A watch outlasts an ordinary election. */
+const WATCH_LEADERLESS_MS = 2_000;
 
 /** What a coordinator is made of. */
 export interface CoordinatorDeps
@@ -50,6 +54,9 @@ export class Coordinator {
   /** True when none of these shares is known to answer on this host. Set by the file node beside it. */
   stalledToo: (shares: readonly string[]) => boolean = () => false;
   private readonly departures: Departures;
+  private readonly relay: HeartbeatRelay;
+  /** The watches of callers from outside, each with what ends it. */
+  private readonly outsideWatches = new Map<Watch, (error: v1.IErrorDetail) => void>();
   private readonly laggingNodes: LaggingNodes;
   private readonly replica: Replica;
   private readonly runtime: Runtime;
@@ -62,12 +69,16 @@ export class Coordinator {
   private change = { confIndex: -1, seenMs: 0 };
   private wasReady = false;
   private leaderId = 0;
+  /** Since when no leader is known. */
+  private leaderlessMs: number;
 
   constructor(deps: CoordinatorDeps) {
     const { runtime, replica, config } = deps;
     this.config = config;
     this.replica = replica;
     this.runtime = runtime;
+    this.leaderlessMs = runtime.clock.monotonicMs();
+    this.relay = new HeartbeatRelay(replica, runtime, config, (request) => this.heartbeat(request));
     this.hub = new WatchHub(
       config,
       runtime.scheduler,
@@ -91,7 +102,7 @@ export class Coordinator {
       ready: ({ node, processEnded }) =>
         replica.leader().ready &&
         !isFailoverPaused(replica.state, node) &&
-        (processEnded || this.haveOldGrantsExpired()),
+        (processEnded || this.haveOldGrantsExpired(node)),
       mayReinstate: () => replica.leader().ready && supports(replica.state.cluster(), "leaseEpochs"),
       propose: (command) => replica.propose(command),
       ...(deps.fence === undefined ? {} : { fencing: this.fencing }),
@@ -116,6 +127,7 @@ export class Coordinator {
       }),
       replica.onResync((revision) => this.hub.resync(revision)),
       replica.onPeerFrame((from, frame) => {
+        if (frame.heartbeat) return this.relay.received(from, frame.heartbeat);
         if (!frame.leaseRevoked) return;
         if (frame.leaseRevoked.stop) return this.fencing.received(from, frame.leaseRevoked);
         this.fencing.noteMount(from, frame.leaseRevoked);
@@ -147,9 +159,9 @@ export class Coordinator {
   }
 
   /** After two membership changes, a majority that has granted a lease need share no member with one that revokes it. */
-  private haveOldGrantsExpired(): boolean {
+  private haveOldGrantsExpired(node: string): boolean {
     this.checkMembership();
-    return this.runtime.clock.monotonicMs() - this.change.seenMs > this.config.leaseMs;
+    return this.runtime.clock.monotonicMs() - this.change.seenMs > this.promises.leaseMsOf(node);
   }
 
   private roleChanged(ready: boolean, leaderId: number): void {
@@ -157,6 +169,7 @@ export class Coordinator {
     // A new leader has none of the revocations that were told to the old one.
     if (leaderId !== this.leaderId) this.toldMs = -Infinity;
     if (leaderId !== this.leaderId && leaderId !== 0) this.promises.contact();
+    if (leaderId === 0 && this.leaderId !== 0) this.leaderlessMs = this.runtime.clock.monotonicMs();
     this.leaderId = leaderId;
     if (ready && !this.wasReady) {
       this.fencing.becameReady();
@@ -185,6 +198,39 @@ export class Coordinator {
     this.fencing.tick();
     this.laggingNodes.tick();
     this.departures.tick();
+    this.endStaleWatches();
+  }
+
+  /** Progress frames with an old revision would tell a watcher that nothing has happened. */
+  private endStaleWatches(): void {
+    const hasLeader = this.replica.leader().leaderId !== 0;
+    if (hasLeader || this.runtime.clock.monotonicMs() - this.leaderlessMs < WATCH_LEADERLESS_MS) return;
+    const text = `${this.config.name} has no leader, so it hears of no events`;
+    for (const [watch, end] of this.outsideWatches) {
+      this.unwatch(watch);
+      end(errorDetail(ErrorCode.NO_QUORUM, text, { next: "watch at another node, from the same revision" }));
+    }
+  }
+
+  /** The events that this caller may see. `end` is called if the watch ends from this side. */
+  watchFor(
+    subject: Subject,
+    request: v1.IWatchRequest,
+    sink: WatchSink,
+    end: (error: v1.IErrorDetail) => void,
+  ): Watch {
+    const filter = { node: request.node ?? "", kinds: new Set(request.kinds ?? []) };
+    const view = this.viewOf(subject);
+    const watch = this.hub.watch(Number(request.fromRevision ?? 0), filter, (response) =>
+      sink({ ...response, events: response.events?.filter(view.hasEvent).map(view.event) ?? [] }),
+    );
+    this.outsideWatches.set(watch, end);
+    return watch;
+  }
+
+  unwatch(watch: Watch): void {
+    this.outsideWatches.delete(watch);
+    this.hub.unwatch(watch);
   }
 
   private persist({ node, incarnation, heartbeatSilentMs }: Revocation): void {
@@ -246,7 +292,8 @@ export class Coordinator {
     deadlineMs: number | undefined,
     done: (result: v1.ICommandResult) => void,
   ): void {
-    const problem = gate(command) ?? this.registrationProblem(command.registerNode?.node);
+    const problem =
+      gate(command) ?? this.versionProblem(command) ?? this.registrationProblem(command.registerNode?.node);
     if (problem !== null) return done({ error: problem });
     const bytes = v1.Command.encode(command).finish();
     if (bytes.length > limits.commandBytesMax)
@@ -257,6 +304,13 @@ export class Coordinator {
         ),
       });
     this.replica.proposeEncoded(bytes, deadlineMs ?? this.defaultDeadline(), done);
+  }
+
+  /** A member of an earlier version could not apply it. */
+  private versionProblem({ handOverKey, batch }: v1.ICommand): v1.IErrorDetail | null {
+    const isNew = handOverKey ?? batch?.commands?.some((inner) => inner.handOverKey);
+    if (!isNew || supports(this.replica.state.cluster(), "orderedKeys")) return null;
+    return errorDetail(ErrorCode.NO_CHANGE, "no transfer waits for a resume key below cluster version 13");
   }
 
   /** Rejects a node that would lose its lease again at once: its member was removed, or cannot follow the log. */
@@ -287,7 +341,16 @@ export class Coordinator {
   /** The same for a caller from outside this process. */
   async queryFor(subject: Subject, query: v1.IStateQuery, deadlineMs?: number): Promise<v1.IStateAnswer> {
     const error = rejectQuery(subject, query);
-    return error === null ? this.viewOf(subject).answer(await this.query(query, deadlineMs)) : { error };
+    if (error !== null) return { error };
+    const view = this.viewOf(subject);
+    if (!query.keys) return view.answer(await this.query(query, deadlineMs));
+    const barrier = await this.query({ stale: query.stale ?? false, cluster: {} }, deadlineMs);
+    if (barrier.error) return barrier;
+    const pause = () => new Promise<void>((resolve) => this.runtime.scheduler.soon(resolve));
+    return {
+      revision: barrier.revision ?? 0,
+      ...(await keyPage(this.replica.state, query.keys, view, pause)),
+    };
   }
 
   viewOf(subject: Subject): View {
@@ -306,6 +369,13 @@ export class Coordinator {
     return response;
   }
 
+  /** A heartbeat from outside, which may ask for the verdict of all voters. */
+  heartbeatWith(request: v1.IHeartbeatRequest, respond: (response: v1.IHeartbeatResponse) => void): void {
+    if (request.forward && supports(this.replica.state.cluster(), "orderedKeys"))
+      this.relay.forward(request, respond);
+    else respond(this.heartbeat(request));
+  }
+
   /** A node's watchdog says that the node's process has ended. Answers why it is not believed, or null. */
   processEnded(node: string, secret: Uint8Array): v1.IErrorDetail | null {
     const wasRevoked = this.promises.standing().some((revocation) => revocation.node === node);
@@ -322,7 +392,9 @@ export class Coordinator {
     return this.promises
       .standing()
       .filter(({ node }) => node !== this.config.name)
-      .filter(({ heartbeatSilentMs }) => heartbeatSilentMs > LASTING_LEASES * this.config.leaseMs)
+      .filter(
+        ({ node, heartbeatSilentMs }) => heartbeatSilentMs > LASTING_LEASES * this.promises.leaseMsOf(node),
+      )
       .map(({ node }) => `it grants ${node} no lease until it hears that node's heartbeats again`);
   }
 

@@ -36,7 +36,7 @@ export class Departures {
 /** No session, key or unfinished file system operation is the node's. */
 export function ownsNothing(state: StateView, name: string): boolean {
   if (state.sessionCountOf(name) > 0) return false;
-  for (const _ of state.keysOf(name)) return false;
+  for (const _ of state.keyHeads(name)) return false;
   for (const { owner } of state.effects()) if (owner === name) return false;
   return true;
 }

@@ -212,6 +212,8 @@ export class Fencing {
   }
 
   private isSilent(node: string, { unanswered, draining }: Inquiry): boolean {
+    // Only a member can be asked.
+    if (this.host.replica.state.node(node)?.foreign) return true;
     if (unanswered <= SILENT_ASKS) return false;
     const id = this.memberId(node);
     const { progress } = this.host.replica.status().raft;

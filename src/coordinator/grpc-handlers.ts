@@ -39,6 +39,7 @@ export function coordinatorHandlers(coordinator: Coordinator, clock: Clock): Unt
     claimKey: command((claimKey: v1.IClaimKey) => ({ claimKey })),
     storeKey: command((storeKey: v1.IStoreKey) => ({ storeKey })),
     releaseKey: command((releaseKey: v1.IReleaseKey) => ({ releaseKey })),
+    handOverKey: command((handOverKey: v1.IHandOverKey) => ({ handOverKey })),
     beginEffect: command((beginEffect: v1.IBeginEffect) => ({ beginEffect })),
     finishEffect: command((finishEffect: v1.IFinishEffect) => ({ finishEffect })),
     query: ((call, callback) => {
@@ -48,14 +49,16 @@ export function coordinatorHandlers(coordinator: Coordinator, clock: Clock): Unt
       });
     }) satisfies Unary<v1.IStateQuery, v1.IStateAnswer>,
     getKey: ((call, callback) => {
-      void coordinator.query({ key: call.request.key ?? "" }, deadline(call)).then((response) => {
-        const key = response.keys?.[0];
-        if (response.error || key === undefined)
-          callback(
-            toServiceError(HoldfastError.fromDetail(response.error ?? { message: "the key is missing" })),
-          );
-        else callback(null, { revision: response.revision ?? 0, key });
-      });
+      void coordinator
+        .queryFor(subjectOf(call), { key: call.request.key ?? "" }, deadline(call))
+        .then((response) => {
+          const key = response.keys?.[0];
+          if (response.error || key === undefined)
+            callback(
+              toServiceError(HoldfastError.fromDetail(response.error ?? { message: "the key is missing" })),
+            );
+          else callback(null, { revision: response.revision ?? 0, key });
+        });
     }) satisfies Unary<v1.IGetKeyRequest, v1.ICommandResult>,
     stream: ((call) => void new CallStream(coordinator, call)) satisfies handleBidiStreamingCall<
       v1.ICoordinatorRequest,
@@ -71,7 +74,7 @@ export function coordinatorHandlers(coordinator: Coordinator, clock: Clock): Unt
           return;
         }
         last = request;
-        call.write(coordinator.heartbeat(request));
+        coordinator.heartbeatWith(request, (response) => call.writable && call.write(response));
       });
       const ended = (): void => {
         if (last !== null) coordinator.heartbeatsEnded(last.node ?? "", Number(last.incarnation ?? 0));
@@ -111,14 +114,14 @@ function serveWatch(
   coordinator: Coordinator,
   call: ServerWritableStream<v1.IWatchRequest, v1.IWatchResponse>,
 ): void {
-  const { fromRevision, node, kinds } = call.request;
-  const filter = { node: node ?? "", kinds: new Set(kinds ?? []) };
-  const view = coordinator.viewOf(subjectOf(call));
-  const watch = coordinator.hub.watch(Number(fromRevision ?? 0), filter, (response) =>
-    call.write({ ...response, events: response.events?.filter(view.hasEvent).map(view.event) ?? [] }),
+  const watch = coordinator.watchFor(
+    subjectOf(call),
+    call.request,
+    (response) => call.write(response),
+    (error) => call.emit("error", toServiceError(HoldfastError.fromDetail(error))),
   );
   call.on("drain", () => watch.resume());
-  const end = (): void => coordinator.hub.unwatch(watch);
+  const end = (): void => coordinator.unwatch(watch);
   call.on("cancelled", end);
   call.on("error", end);
   call.on("close", end);

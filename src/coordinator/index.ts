@@ -4,7 +4,7 @@ export { type CoordinatorConfig, coordinatorDefaults } from "./config.js";
 export { Coordinator, type CoordinatorDeps, createCoordinator } from "./coordinator.js";
 export type { Fence, StopOwn, Unfence } from "./fencing.js";
 export { viewOf } from "./caller-gate.js";
-export { LEAVING } from "./command-gate.js";
+export { LEAVING } from "../wire/lease-term.js";
 export { coordinatorHandlers } from "./grpc-handlers.js";
 export { localCoordinatorClient } from "./local-client.js";
 export { Witness, type WitnessDeps, type WitnessSink } from "./witness.js";

@@ -15,6 +15,8 @@ const REJOIN_LEASES = 2;
 /** One incarnation of a file node as this coordinator knows it. */
 interface Promised {
   readonly incarnation: number;
+  /** How long each promise to it lasts. */
+  readonly leaseMs: number;
   /** Receipt of the latest heartbeat that was granted, or when this coordinator first saw the incarnation up. */
   aliveMs: number;
   /** The latest sign of life of any kind; for the record of a failover only, never for a promise. */
@@ -129,7 +131,7 @@ export class LeasePromises {
 
   /** The last moment of a promise, if no further heartbeat comes. */
   private endMs(known: Promised): number {
-    return Math.max(known.aliveMs + this.config.leaseMs, this.graceEndMsOf(known));
+    return Math.max(known.aliveMs + known.leaseMs, this.graceEndMsOf(known));
   }
 
   private graceEndMsOf({ aliveMs }: Promised): number {
@@ -147,12 +149,6 @@ export class LeasePromises {
     const name = request.node ?? "";
     const incarnation = (request.incarnation as number | undefined) ?? 0;
     const leaseMs = request.leaseMs ?? 0;
-    if (leaseMs > this.config.leaseMs)
-      return errorDetail(
-        ErrorCode.INVALID_ARGUMENT,
-        `a lease of ${leaseMs} ms was requested, but leases here last ${this.config.leaseMs} ms`,
-        { next: "set the same leaseMs on all nodes" },
-      );
     const record = this.state().node(name);
     if (record === undefined || Number(record.incarnation) < incarnation)
       return errorDetail(
@@ -164,6 +160,12 @@ export class LeasePromises {
       );
     if (Number(record.incarnation) > incarnation)
       return lost(name, incarnation, "a later incarnation has registered");
+    if (leaseMs > this.leaseMsOf(name))
+      return errorDetail(
+        ErrorCode.INVALID_ARGUMENT,
+        `a lease of ${leaseMs} ms was requested, but leases here last ${this.leaseMsOf(name)} ms`,
+        { next: record.foreign ? "register with that lease_ms" : "set the same leaseMs on all nodes" },
+      );
     if (record.status !== v1.NodeStatus.NODE_UP) return lost(name, incarnation, "it was declared down");
     if (record.revokedFor) return lost(name, incarnation, record.revokedFor);
     // A node whose member was removed can commit nothing by itself. It gets no more promises, so its sessions move when the last
@@ -187,7 +189,7 @@ export class LeasePromises {
     if (request.stalledShares?.length) known.healthyMs = null;
     else if (known.healthyMs === null || now - known.aliveMs > this.config.leaseMs) known.healthyMs = now;
     known.aliveMs = now;
-    this.heardMs.set(name, now);
+    if (!record.foreign) this.heardMs.set(name, now);
     known.lifeMs = known.aliveMs;
     known.endDigest = hex(request.endDigest);
     return true;
@@ -212,6 +214,11 @@ export class LeasePromises {
     return null;
   }
 
+  /** A foreign file server may have chosen its own lease. */
+  leaseMsOf(name: string): number {
+    return this.state().node(name)?.leaseMs || this.config.leaseMs;
+  }
+
   /** Whether a file node belongs to a member of the cluster. */
   isMember(name: string): boolean {
     let known = false;
@@ -228,7 +235,14 @@ export class LeasePromises {
     let known = this.promised.get(name);
     if (known === undefined || known.incarnation !== incarnation) {
       const times = { aliveMs: now, lifeMs: now, healthyMs: null, revokedMs: null, rejectedMs: -Infinity };
-      known = { incarnation, leaseEpoch, ...times, endDigest: "", processEnded: false };
+      known = {
+        incarnation,
+        leaseMs: this.leaseMsOf(name),
+        leaseEpoch,
+        ...times,
+        endDigest: "",
+        processEnded: false,
+      };
       this.promised.set(name, known);
     }
     // Also a watchdog's report ends with its epoch: the next one may be that of a new node with the same name.
@@ -266,7 +280,7 @@ export class LeasePromises {
           node: name,
           incarnation: known.incarnation,
           leaseEpoch: known.leaseEpoch,
-          heardAgain: !known.processEnded && now - known.rejectedMs <= this.config.leaseMs * HEARTBEATS_GO_ON,
+          heardAgain: !known.processEnded && now - known.rejectedMs <= known.leaseMs * HEARTBEATS_GO_ON,
           silentMs: now - known.lifeMs,
           heartbeatSilentMs: silentMs,
           fresh,
@@ -308,8 +322,7 @@ export class LeasePromises {
    * margin beside it. A coordinator that has not heard of it yet would wait one whole lease.
    */
   leftMs(name: string): number {
-    const { leaseMs, leaseMarginMs } = this.config;
-    return Math.max(0, leaseMs - (this.silentMs(name) ?? 0)) + leaseMarginMs;
+    return Math.max(0, this.leaseMsOf(name) - (this.silentMs(name) ?? 0)) + this.config.leaseMarginMs;
   }
 
   /** For how long since `sinceMs` the heartbeats of a node have shown that all its shares work; zero when they do not now. */

@@ -119,8 +119,7 @@ function handleResponse(state: StateView, id: Uint8Array, revision: number): v1.
 
 function keyResponse(state: StateView, key: string, revision: number): v1.IStateAnswer {
   const record = state.key(key);
-  if (record !== undefined)
-    return { revision, keys: [record], effects: [...state.effects()].filter((effect) => effect.key === key) };
+  if (record !== undefined) return { revision, keys: [record], effects: state.effectsOfKey(key) };
   return { revision, error: errorDetail(ErrorCode.UNKNOWN_KEY, `there is no key ${key}`) };
 }
 

@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
 import {
   type HandleRecord,
+  movesKeys,
   type NodeRecord,
   type SessionRecord,
   type StateView,
@@ -29,9 +30,16 @@ export function smbCloseMs(session: v1.ISessionRecord, item: v1.IOperationItem, 
   return isForced ? FORCED_SMB_CLOSE_MS : SMB_CLOSE_MS;
 }
 
-/** The operations that have frozen one of these sessions. */
+/** The operations that have frozen one of these sessions, or move one of these keys. */
 export function operationsInTheWay(state: StateView, items: readonly v1.IOperationItem[]): string[] {
-  return [...new Set(items.flatMap(({ sessionId }) => state.session(sessionId ?? 0)?.frozenBy || []))];
+  const frozen = items.flatMap(({ sessionId }) => state.session(sessionId ?? 0)?.frozenBy || []);
+  const overlaps = (other: v1.IOperationItem) =>
+    movesKeys(other) &&
+    items.some(({ from, key }) => from === other.from && (!key || !other.key || key === other.key));
+  const rivals = [...state.operations()].filter(
+    (each) => each.state === "running" && each.items.some(overlaps),
+  );
+  return [...new Set([...frozen, ...rivals.map(({ id }) => id)])];
 }
 
 /**
@@ -85,7 +93,7 @@ function notesAndWait(
 }
 
 /** False for a drain of a node that may still be given sessions: that is a change, also where it owns none. */
-function isDrained(state: StateView, request: v1.ITransferRequest): boolean {
+export function isDrained(state: StateView, request: v1.ITransferRequest): boolean {
   if (!request.drain) return true;
   const node = state.node(request.node ?? "");
   return node?.cordoned === true && node.draining === true;
@@ -168,33 +176,34 @@ function theHandle(state: StateView, id: Uint8Array): HandleRecord {
   throw new HoldfastError(ErrorCode.UNKNOWN_HANDLE, "there is no such handle", { next: "holdfast handles" });
 }
 
-function selected(state: StateView, request: v1.ITransferRequest): SessionRecord[] {
+/** Throws unless the request names exactly one thing to move. */
+export function checkSelection(state: StateView, request: v1.ITransferRequest): void {
   const ways = [
     request.sessionId ? "session" : "",
     request.handleId?.length ? "handle" : "",
     request.share ? "share" : "",
+    request.key ? "key" : "",
     request.node ? "node" : "",
   ].filter((way) => way !== "");
   if (ways.length !== 1)
     throw new HoldfastError(
       ErrorCode.INVALID_ARGUMENT,
-      `a transfer names one of session, handle, share and node; this one names ${ways.join(" and ") || "none"}`,
+      `a transfer names one of session, handle, share, key and node; this one names ${ways.join(" and ") || "none"}`,
       { next: "name one, as in: holdfast transfer --session ID --to NODE" },
     );
+  if (request.node) theNode(state, request.node);
+  if (request.to) theNode(state, request.to);
+  if (request.node && request.drain && request.to === request.node)
+    throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, `${request.node} cannot be both source and target`, {
+      next: "omit --to, or name another node",
+    });
+}
+
+function selected(state: StateView, request: v1.ITransferRequest): SessionRecord[] {
+  checkSelection(state, request);
   if (request.sessionId) return [theSession(state, request.sessionId)];
   if (request.handleId?.length) return [theSession(state, theHandle(state, request.handleId).sessionId)];
-  if (request.node) {
-    theNode(state, request.node);
-    if (request.drain && request.to === request.node)
-      throw new HoldfastError(
-        ErrorCode.INVALID_ARGUMENT,
-        `${request.node} cannot be both source and target`,
-        {
-          next: "omit --to, or name another node",
-        },
-      );
-    return byId(state.sessionsOf(request.node)).filter(({ replacedBy }) => replacedBy === 0);
-  }
+  if (request.node) return byId(state.sessionsOf(request.node)).filter(({ replacedBy }) => replacedBy === 0);
   return inShare(state, request.share ?? "");
 }
 
@@ -243,7 +252,6 @@ function judge(
   request: v1.ITransferRequest,
   apart: HandleRecord | null,
 ): v1.ICandidate[] {
-  if (request.to) theNode(state, request.to);
   const uses = (share: string) =>
     apart === null ? sessions.some(({ id }) => state.usesShare(id, share)) : apart.share === share;
   const shares = servedBySome(state).filter(uses);
@@ -268,13 +276,18 @@ function servedBySome(state: StateView): string[] {
 
 function rejection(node: NodeRecord, shares: readonly string[], request: v1.ITransferRequest): string {
   if (node.foreign) return "an external file server";
+  const missing = shares.filter((share) => node.shares.length && !node.shares.includes(share));
+  return targetRejection(node, request, missing.length > 0 ? `does not serve ${missing.join(", ")}` : "");
+}
+
+/** Why a node is no target for sessions or keys; empty if it is. `unfit`: what it lacks for these. */
+export function targetRejection(node: NodeRecord, request: v1.ITransferRequest, unfit: string): string {
   if (node.status !== v1.NodeStatus.NODE_UP) return `not up${node.reason ? `: ${node.reason}` : ""}`;
   if (node.name === request.node) return "it is the source node";
   if (node.draining) return "draining";
   // An operator who names a cordoned node means it.
   if (node.cordoned && node.name !== request.to) return "cordoned";
-  const missing = shares.filter((share) => node.shares.length && !node.shares.includes(share));
-  if (missing.length > 0) return `does not serve ${missing.join(", ")}`;
+  if (unfit !== "") return unfit;
   if (request.to && node.name !== request.to) return "not the requested target";
   return "";
 }
@@ -306,7 +319,11 @@ function assign(
 }
 
 /** Why those rejected that could have taken it; of the one that was asked for alone, where one was. */
-function whyNot(candidates: readonly v1.ICandidate[], owner: string, to: string | null | undefined): string {
+export function whyNot(
+  candidates: readonly v1.ICandidate[],
+  owner: string,
+  to: string | null | undefined,
+): string {
   const asked = candidates.filter((each) => (to ? each.node === to : each.node !== owner));
   return asked.length === 0 ? "" : ` (${asked.map((each) => `${each.node}: ${each.reason}`).join("; ")})`;
 }
@@ -346,13 +363,13 @@ function longestPauseMs(item: v1.IOperationItem): number {
   return Math.ceil(us / 1_000);
 }
 
-function hashOf(request: v1.ITransferRequest, items: readonly v1.IOperationItem[]): string {
+export function hashOf(request: v1.ITransferRequest, items: readonly v1.IOperationItem[]): string {
   const plan = items.map((item) => [
     item.sessionId,
     item.from,
     item.to,
     item.epochBefore,
-    Buffer.from(item.handleId ?? []).toString("hex"),
+    Buffer.from(item.handleId ?? []).toString("hex") + (item.key ?? ""),
   ]);
   const what = [request.drain ?? false, request.force ?? false, request.node ?? "", plan];
   return createHash("sha256").update(JSON.stringify(what)).digest("hex").slice(0, 16);

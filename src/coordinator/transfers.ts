@@ -1,9 +1,11 @@
 import type { Replica } from "../replica/index.js";
 import type { Runtime, Timer } from "../runtime/api.js";
-import { supports } from "../state/index.js";
+import { movesKeys, supports } from "../state/index.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
+import { isAboutKeys, planKeyTransfer } from "./key-plan.js";
+import { KeyRecall, type KeyVerdict } from "./key-recall.js";
 import { FORCED_RELEASE_MS, operationsInTheWay, planTransfer, smbCloseMs } from "./transfer-plan.js";
 
 /** What transfers stand on. */
@@ -34,7 +36,7 @@ interface Attempt {
 }
 
 /**
- * Moves sessions between living nodes (semantics.md D2). An operation is a record in the replicated state; the
+ * Moves sessions and resume keys between living nodes (semantics.md D2). An operation is a record in the replicated state; the
  * leader drives it, so it survives the node that was asked for it and every change of leader. Driving means: freeze a
  * session in the log, which tells its owner to finish what runs and to release it; the owner's release is what moves it.
  * Nothing here moves a session that its owner has not let go, unless that owner is down. A forced transfer brings that
@@ -48,6 +50,7 @@ export class Transfers {
   readonly #attempts = new Map<string, Attempt>();
   /** When this leader first saw each running operation, on its monotonic clock. */
   readonly #seenMs = new Map<string, number>();
+  readonly #keyRecalls = new Map<string, KeyRecall>();
   readonly #endings: (() => void)[];
   #timer: Timer | null = null;
   #driving = false;
@@ -74,7 +77,9 @@ export class Transfers {
   /** A dry run, against a state that is at least as new as the call. */
   async plan(request: v1.ITransferRequest): Promise<v1.ITransferPlan> {
     await this.#replica.readBarrier(this.#deadline());
-    return planTransfer(this.#replica.state, request, this.#replica.appliedIndex, this.#leaseLeftMs);
+    const { state, appliedIndex } = this.#replica;
+    const plan = isAboutKeys(state, request) ? planKeyTransfer : planTransfer;
+    return plan(state, request, appliedIndex, this.#leaseLeftMs);
   }
 
   /** Begins the operation that `plan` would print; rejects when the world is not as the caller says. */
@@ -156,7 +161,7 @@ export class Transfers {
       reject(
         ErrorCode.PRECONDITION_FAILED,
         (plan.blockers ?? []).join("; "),
-        "resolve the blockers, then try again",
+        plan.next || "resolve the blockers, then try again",
       );
     if (plan.noChange)
       reject(
@@ -212,6 +217,7 @@ export class Transfers {
       if (running.length === 0) {
         this.#attempts.clear();
         this.#seenMs.clear();
+        this.#keyRecalls.clear();
       }
       for (const operation of running) await this.#driveOne(operation);
       this.#timer?.cancel();
@@ -227,7 +233,7 @@ export class Transfers {
     const steps: Promise<unknown>[] = [];
     let open = 0;
     for (const item of operation.items ?? []) {
-      const verdict = this.#verdict(operation, item);
+      const verdict = movesKeys(item) ? this.#keyVerdict(operation, item) : this.#verdict(operation, item);
       if (verdict.kind === "done") continue;
       if (verdict.kind === "failed") {
         failures.push(verdict.why);
@@ -235,7 +241,8 @@ export class Transfers {
       }
       open += 1;
       if (++frozen > FROZEN_AT_ONCE_MAX || steps.length >= limits.batchCommandsMax) continue;
-      const command = this.#nextCommand(operation, item, verdict.session);
+      const command =
+        "session" in verdict ? this.#nextCommand(operation, item, verdict.session) : verdict.command;
       if (command !== null) steps.push(this.#replica.propose(command, { deadlineMs: this.#deadline() }));
     }
     // A rejection is no news here: the next look sees what has become of it.
@@ -246,6 +253,14 @@ export class Transfers {
       { endOperation: { id, state, error: failures.join("; ") } },
       { deadlineMs: this.#deadline() },
     );
+  }
+
+  #keyVerdict(operation: v1.IOperationRecord, item: v1.IOperationItem): KeyVerdict {
+    const id = operation.id ?? "";
+    const nowMs = this.#runtime.clock.monotonicMs();
+    const recall = this.#keyRecalls.get(id) ?? new KeyRecall(nowMs, this.#releaseTimeoutMs * ATTEMPTS_MAX);
+    this.#keyRecalls.set(id, recall);
+    return recall.next(this.#replica.state, item, operation.forced === true, nowMs);
   }
 
   #verdict(operation: v1.IOperationRecord, item: v1.IOperationItem): Verdict {
@@ -356,6 +371,7 @@ const WAKING: ReadonlySet<string> = new Set([
   "session-replaced",
   "session-frozen",
   "node-down",
+  "key-moved",
 ]);
 
 /** Each owner of a session gets its own attempts. */

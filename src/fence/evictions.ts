@@ -33,6 +33,8 @@ export class Evictions {
     const record = this.state().node(node);
     const unknown = record?.shares.find((share) => !record.labels?.[labelOf(this.storage, share)]);
     const identities = this.identities(node);
+    // A foreign file server keeps its own files, so its keys would wait for ever for an eviction.
+    if (record?.foreign && identities.length === 0) return `${node} has no mount of the shares: not fenced`;
     if (unknown !== undefined || identities.length === 0)
       throw new Error(
         `${node} has not registered its mount${unknown === undefined ? "" : ` of share ${unknown}`}; ` +

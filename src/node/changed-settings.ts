@@ -4,8 +4,15 @@ import { configSchema } from "./config-schema.js";
 import type { NodeConfig } from "./config.js";
 import { fieldsOf, isMapping } from "./schema/structure.js";
 
-/** A running node takes up the operators. Shares and members have rules of their own. */
-const NOT_COMPARED = ["tls.operators", "console.operators", "shares", "cluster.members", "cluster.join"];
+/** A running node takes up the operators and the groups of keys. Shares and members have rules of their own. */
+const NOT_COMPARED = [
+  "tls.operators",
+  "tls.keyGroups",
+  "console.operators",
+  "shares",
+  "cluster.members",
+  "cluster.join",
+];
 
 /** A warning of the fields and sections in which two configurations differ, and which a node reads only at its start. */
 export function changedSettings(before: NodeConfig, after: NodeConfig): string[] {

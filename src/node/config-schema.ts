@@ -34,6 +34,12 @@ const tlsSchema = z.strictObject({
     .describe(
       "Common names of the certificates that may change the cluster, besides those of its members. If unset, every certificate signed by the CA may.",
     ),
+  keyGroups: z
+    .record(z.string().min(1).max(256), z.array(z.string().min(1).max(64)).min(1).max(1_000))
+    .optional()
+    .describe(
+      "For each group of file servers, the common names of its certificates. Only those and operators may read or claim the group's resume keys. Requires `operators`.",
+    ),
 });
 
 const consoleSchema = z.strictObject({

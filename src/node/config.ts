@@ -246,6 +246,11 @@ export function checkConfig(
     grpc: config.listen.grpc ?? member.grpc,
     http: config.listen.http ?? member.http,
   };
+  if (config.tls?.keyGroups !== undefined && config.tls.operators === undefined)
+    reject(
+      "configuration: tls.keyGroups is set without tls.operators, so every certificate is an operator's and reads all keys",
+      "list the operators' certificates in tls.operators",
+    );
   if (config.tls === undefined && !config.insecure) {
     for (const [field, value] of Object.entries(listen)) {
       if (!isLoopback(value)) {

@@ -38,6 +38,7 @@ import { rightsDigest, rightsOf } from "./shares/share-settings.js";
 interface Rules {
   readonly shares: NodeConfig["shares"];
   readonly operators: readonly string[] | undefined;
+  readonly keyGroups: Readonly<Record<string, readonly string[]>> | undefined;
   readonly consoleOperators: readonly string[];
 }
 
@@ -106,7 +107,12 @@ export class Rights {
     this.written = this.atStart = structuredClone(config);
     this.hasTls = tls !== undefined;
     this.nfs = config.nfs;
-    this.rules = { shares, operators: tls?.operators, consoleOperators: console?.operators ?? [] };
+    this.rules = {
+      shares,
+      operators: tls?.operators,
+      keyGroups: tls?.keyGroups,
+      consoleOperators: console?.operators ?? [],
+    };
     this.host = { shareRoots: config.shareRoots, domain: config.domain };
     this.inForce = catalogOf(shares, [], this.host);
     this.apply();
@@ -225,6 +231,10 @@ export class Rights {
   /** `tls.operators`; undefined: everybody who is let in. */
   get operators(): readonly string[] | undefined {
     return this.rules.operators;
+  }
+
+  get keyGroups(): Rules["keyGroups"] {
+    return this.rules.keyGroups;
   }
 
   /** Only local users sign in there: `OFFICE\anna` must not make the local anna an operator. */
@@ -348,6 +358,7 @@ export class Rights {
     const rules: Rules = {
       shares: reloadedShares(before.shares, shares),
       operators: tls === undefined || !this.hasTls ? before.operators : tls.operators,
+      keyGroups: tls === undefined || !this.hasTls ? before.keyGroups : tls.keyGroups,
       consoleOperators: console?.operators ?? before.consoleOperators,
     };
     if (textOf(rules) === textOf(before)) return;

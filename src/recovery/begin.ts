@@ -4,7 +4,7 @@ import type { Runtime } from "../runtime/api.js";
 import { liveScheduler } from "../runtime/live-scheduler.js";
 import { realClock, realRandom } from "../runtime/index.js";
 import { nullLog, nullMeter } from "../runtime/null.js";
-import { createStateMachine, NEWEST_LEVEL } from "../state/index.js";
+import { createStateMachine, NEWEST_LEVEL, REVISIONS_PASSED } from "../state/index.js";
 import { type AppliedPosition, type NodeStorage, openStore, type StateChange } from "../storage/index.js";
 import { wholeCommand } from "../wire/decoded.js";
 import { HoldfastError } from "../wire/errors.js";
@@ -20,12 +20,6 @@ export const offline: Runtime = {
   log: nullLog,
   meter: nullMeter,
 };
-
-/**
- * Revisions are fencing tokens, so they must keep increasing: the new history skips more of them than the old cluster can
- * issue in a week at full speed.
- */
-const REVISIONS_PASSED = 10_000_000_000;
 
 /** The members of the configuration, as the state has them. */
 export function membersOf(config: NodeConfig): v1.IMemberRecord[] {

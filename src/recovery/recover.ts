@@ -69,7 +69,8 @@ export class Survivor {
       .map((own) => ({ ...own, raftId: this.raftId }));
     const uid = Buffer.from(offline.random.bytes(16)).toString("hex");
     const whole = await abandonDestructive(this.whole, this.config.shares);
-    const { changes, at } = renew(whole, { clusterId: this.config.cluster.id, uid, members });
+    const wallMs = Math.round(offline.clock.wallMs());
+    const { changes, at } = renew(whole, { clusterId: this.config.cluster.id, uid, members, wallMs });
     await this.storage.beginAnew(changes, at);
     await this.close();
   }

@@ -80,7 +80,7 @@ function setDate({ machine, time, clock }: Member): v1.ICommand | null {
   if (!supports(cluster, "eventDates")) return null;
   const wallMs = Math.round(clock.wallMs());
   const toldMs = Number(cluster.zeroWallMs) + time.now(clock.monotonicMs());
-  return Math.abs(wallMs - toldMs) < DATE_OFF_MS ? null : { advanceTime: { wallMs } };
+  return Math.abs(wallMs - toldMs) < DATE_OFF_MS && !cluster.awaitsDate ? null : { advanceTime: { wallMs } };
 }
 
 /** So that a change of leader lengthens deadlines by no more than this interval. */
@@ -91,5 +91,6 @@ function advanceTime({ machine, duties, clock }: Member): v1.ICommand | null {
 
 /** Takeovers come first in what is due. */
 function continuesTakeover(command: v1.ICommand): boolean {
-  return Boolean((command.batch?.commands?.[0] ?? command).continueTakeover);
+  const first = command.batch?.commands?.[0] ?? command;
+  return Boolean(first.continueTakeover ?? first.moveKeys);
 }

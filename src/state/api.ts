@@ -13,6 +13,7 @@ import type {
 import type { SessionRecord } from "./tables/sessions.js";
 import type { HandleRecord } from "./tables/handle-row.js";
 import type { LeaseRecord } from "./tables/leases.js";
+import type { KeyHead } from "./rules/key-items.js";
 import type { FileIo } from "./steps/file-locks.js";
 import type { View } from "./view.js";
 
@@ -23,6 +24,7 @@ export type {
   FailoverRecord,
   FileIo,
   HandleRecord,
+  KeyHead,
   LeaseRecord,
   MemberRecord,
   NodeRecord,

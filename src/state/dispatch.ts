@@ -15,6 +15,7 @@ import { setBlob, setDisposition } from "./commands/contents.js";
 import { requestDelegation, returnDelegation, useDelegation } from "./commands/delegations.js";
 import { downgradeHandle } from "./commands/downgrades.js";
 import { beginEffect, finishEffect } from "./commands/effects.js";
+import { handOverKey, moveKeys, recallKeys } from "./commands/key-transfers.js";
 import { claimKey, expireKey, releaseKey, storeKey } from "./commands/keys.js";
 import { ackLease, breakLeasesCommand, expireBreak } from "./commands/leases.js";
 import { cancelPending, lock, lockPrepared } from "./commands/locks.js";
@@ -95,6 +96,9 @@ const HANDLERS: Handlers = {
   storeKey,
   releaseKey,
   expireKey,
+  recallKeys,
+  handOverKey,
+  moveKeys,
   beginOperation,
   freezeSession,
   moveSession: moveSessionCommand,

@@ -3,6 +3,7 @@ import { limits } from "../wire/limits.js";
 import { bytesOf } from "./ids.js";
 import type { Store, TimedRow } from "./store.js";
 import { pendingCloseOf } from "./steps/bulk-close.js";
+import { keyTakeoverCommands } from "./steps/key-takeover.js";
 import { takeoverCommands } from "./steps/takeover.js";
 import type { HandleRow } from "./tables/handle-row.js";
 import { LeaseRow } from "./tables/leases.js";
@@ -21,7 +22,7 @@ const EFFECTS_WAIT_MS = 1_000;
  * leader. Rows stay in the queue for that, and for their next deadline.
  */
 export function dueCommands(store: Store, nowMs: number, limit: number): v1.ICommand[] {
-  const commands: v1.ICommand[] = takeoverCommands(store.takeovers);
+  const commands: v1.ICommand[] = [...takeoverCommands(store.takeovers), ...keyTakeoverCommands(store)];
   const seen: [row: TimedRow, nextMs: number][] = [];
   let looks = 0;
   while (commands.length < limit && looks < LOOKS_MAX) {

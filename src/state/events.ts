@@ -74,8 +74,10 @@ export const EventKind = {
   /** A lock is about to be granted elsewhere: [each other node that has the file open]. */
   lockPrepare: "lock-prepare",
   keyClaimed: "key-claimed",
-  /** A resume key has a new owner: [new owner]. */
+  /** A resume key has a new owner: [new owner], and [former owner] if that is still up. */
   keyMoved: "key-moved",
+  /** An operator's transfer asks for a resume key: [owner], who finishes what it does under the key and hands it over. */
+  keyRecalled: "key-recalled",
   keyReleased: "key-released",
   keyExpired: "key-expired",
   failover: "failover",

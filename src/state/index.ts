@@ -5,4 +5,7 @@ export { clusterVersionOf, NEWEST_LEVEL, supports } from "./versions.js";
 export { createStateMachine } from "./machine.js";
 export { FORMAT_VERSION } from "./store.js";
 export { Access, specificAccess } from "./rules/access.js";
+export { isInItem, movesKeys } from "./rules/key-items.js";
+export { groupOf, isPeerOf } from "./steps/placement.js";
+export { REVISIONS_PASSED } from "./steps/tokens.js";
 export { isRetryable } from "./steps/reply-cache.js";

@@ -156,6 +156,7 @@ const TAKERS: Record<Kind, Taker> = {
     const row = new NodeRow(nodeRecord(v1.NodeRecord.decode(value)));
     store.nodes.set(row.r.name, row);
     if (row.r.takeoverId !== 0) store.takeovers.add(row);
+    if (row.r.keyTakeoverId !== 0) store.keyTakeovers.add(row);
     return row;
   },
   [Kind.user]: (store, value) => {

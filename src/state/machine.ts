@@ -60,7 +60,8 @@ class Machine extends View implements StateMachine {
   }
 
   nextDueMs(): number {
-    return this.store.takeovers.size > 0 ? 0 : this.store.deadlines.earliestMs();
+    const { takeovers, keyTakeovers, deadlines } = this.store;
+    return takeovers.size + keyTakeovers.size > 0 ? 0 : deadlines.earliestMs();
   }
 }
 

@@ -34,6 +34,8 @@ export class Store {
   readonly nodes = new Map<string, NodeRow>();
   /** Dead nodes of whose sessions some still wait for their new owner. */
   readonly takeovers = new Set<NodeRow>();
+  /** The same of resume keys. Such a node may be up again, under another incarnation. */
+  readonly keyTakeovers = new Set<NodeRow>();
   readonly users = new Map<string, UserRow>();
   readonly sessions = new SessionTable();
   readonly handles = new HandleTable();

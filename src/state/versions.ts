@@ -151,6 +151,12 @@ const FEATURES = {
   leaseBarriers: 12,
   /** The open of a POSIX session closes none that its client has connected to since it asked. */
   lateSessionOpens: 12,
+
+  /**
+   * Commands on resume keys have sequence numbers, and a name's epoch never repeats. Keys change hands in slices, also by an
+   * operator's transfer. A foreign file server chooses its lease, and members forward its heartbeats.
+   */
+  orderedKeys: 13,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

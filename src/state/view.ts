@@ -7,6 +7,7 @@ import { sameBytes } from "../wire/same-bytes.js";
 import { previewOpen } from "./commands/delegations.js";
 import { previewReclaim } from "./commands/reclaims.js";
 import { type Id, idOf } from "./ids.js";
+import type { KeyHead } from "./rules/key-items.js";
 import type { HeldLock } from "./rules/lock-conflict.js";
 import { parentKeyOf } from "./steps/changes.js";
 import { isListingCached } from "./steps/early.js";
@@ -246,6 +247,15 @@ export class View {
 
   key(key: string): v1.IResumeKeyRecord | undefined {
     return this.store.keys.byName.get(key)?.toRecord();
+  }
+
+  /** All keys, or those of one owner, without a record made for each: for looking for a few among many. */
+  keyHeads(node = ""): Iterable<KeyHead> {
+    return node === "" ? this.store.keys.byName.values() : this.store.keys.ofOwner(node);
+  }
+
+  effectsOfKey(key: string): EffectRecord[] {
+    return this.store.effects.ofKey(key).map(({ r }) => r);
   }
 
   *keysOf(node: string): Iterable<v1.IResumeKeyRecord> {

@@ -118,6 +118,7 @@ export class IncomingLink {
       frame.leaseRevoked ||
       frame.stateDigest ||
       frame.report ||
+      frame.heartbeat ||
       frame.clientNetwork
     )
       return null;

@@ -1,5 +1,7 @@
 /** How often a file node reads which coordinators vote. */
 export const MEMBERS_EVERY_MS = 2000;
+/** The cause that a stopping node gives for its own NodeDown. */
+export const LEAVING = "orderly stop";
 /** Heartbeats whose answers still count. */
 const HEARTBEATS_KEPT = 64;
 
@@ -28,6 +30,8 @@ export class LeaseTerm {
   private readonly reports = new Map<string, { readonly sequence: number; readonly voters: number }>();
   private majority = Number.POSITIVE_INFINITY;
   private endMs = Number.NEGATIVE_INFINITY;
+  /** When the latest heartbeat was sent for which one coordinator has reported the grants of a majority. */
+  private forwardedMs = Number.NEGATIVE_INFINITY;
 
   constructor(
     private readonly leaseMs: number,
@@ -80,6 +84,12 @@ export class LeaseTerm {
     this.compute();
   }
 
+  /** The response to a forwarded heartbeat. */
+  grantedByMajority(sequence: number): void {
+    this.forwardedMs = Math.max(this.forwardedMs, this.sentMs.get(sequence) ?? -Infinity);
+    this.compute();
+  }
+
   /**
    * This coordinator gives this incarnation no lease for now. Returns how many reject by now. "by a majority": the others
    * are too few for a lease. "by nobody": the response was to an earlier incarnation, or from no member.
@@ -112,6 +122,9 @@ export class LeaseTerm {
       const majority = voters === 0 ? this.majority : Math.floor(voters / 2) + 1;
       return sent.sort((a, b) => b - a)[majority - 1] ?? -Infinity;
     };
-    this.endMs = Math.max(...[...this.grants.values()].map(oldestOfMajority)) + this.leaseMs - this.marginMs;
+    this.endMs =
+      Math.max(this.forwardedMs, ...[...this.grants.values()].map(oldestOfMajority)) +
+      this.leaseMs -
+      this.marginMs;
   }
 }

@@ -96,6 +96,9 @@ export const limits = {
   leaseMsDefault: 1_000,
   leaseHeartbeatMsDefault: 200,
   leaseMarginMsDefault: 100,
+  /** The node lease that a foreign file server may choose. */
+  serverLeaseMsMin: 1_000,
+  serverLeaseMsMax: 60_000,
   /** How far the clocks of two hosts may be apart. NFS clients cache no file that was changed within this and a tick. */
   clockOffsetMsMax: 200,
   /** An NFS client that keeps changing a directory drops its cache of it after this time, which is Linux's `acdirmin`. */
@@ -123,6 +126,8 @@ export const limits = {
   takeoverSessionsPerEntry: 400,
   /** How many each entry of a takeover asks for: an entry and its records then hold a node for a millisecond or two. */
   takeoverSessionsWanted: 100,
+  /** Resume keys that move, or are recalled, in one entry. It is part of what the log means. */
+  keysPerEntryMax: 500,
   /** Work on the network that takes longer is announced again. */
   takeoverPauseMsMax: 24 * 3_600_000,
   /** Failover and operation records kept. */

@@ -99,6 +99,7 @@ export const ERRORS: readonly Rewording[] = [
   ["effect {} has its outcome already", "file system operation {} has its outcome already"],
   ["effect {} belongs to {}", "file system operation {} belongs to {}"],
   ["the lease key is in use for {file}"],
+  ["the NFS delegation of {file} is being recalled"],
   ["{file}"],
 ];
 

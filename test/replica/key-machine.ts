@@ -157,6 +157,8 @@ export function keyMachine(): StateMachine & { readonly applied: number } {
     isListingCached: () => false,
     isDelegated: () => false,
     key: (key) => keys.get(key),
+    keyHeads: () => [],
+    effectsOfKey: () => [],
     keysOf: () => keys.values(),
     leases: () => [],
     nfsDelegationsOf: () => [],

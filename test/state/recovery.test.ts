@@ -8,6 +8,8 @@ import { guid, World } from "./harness.js";
 const OLD = "0".repeat(32);
 const NEW = "1".repeat(32);
 const MEMBERS = [{ raftId: 7, name: "m7", incarnation: 1, grpcAddress: "m7:1" }];
+/** What the first leader of a restored cluster commits. */
+const DATE = { advanceTime: { wallMs: Date.UTC(2027, 0, 1) } };
 const recovered = (more: Partial<v1.IBeginAnew> = {}) => ({
   beginAnew: { clusterId: "second", uid: NEW, level: NEWEST_LEVEL, members: MEMBERS, ...more },
 });
@@ -45,6 +47,7 @@ describe("a state that begins anew", () => {
     const epochs = { session: world.session(alice).epoch ?? 0, key: world.machine.key("k")?.epoch ?? 0 };
     world.ok(recovered({ fromSnapshot: true }));
     assert.equal(world.machine.node("n1")?.status, v1.NodeStatus.NODE_DOWN);
+    world.ok(DATE);
     world.register("m7", 1);
     world.connect(alice, "m7");
     assert.equal(world.reconnect(alice, handle).error, undefined);
@@ -69,6 +72,7 @@ describe("a state that begins anew", () => {
     assert.equal(world.run(append()).effect?.status, v1.EffectResult.Status.PERFORM);
     world.ok(recovered({ fromSnapshot: true }));
     assert.deepEqual([...world.machine.effects()], []);
+    world.ok(DATE);
     world.register("m7", 1);
     world.connect(alice, "m7");
     assert.equal(world.reconnect(alice, handle).error, undefined);

@@ -2,6 +2,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { findHandle, findNode, findSession } from "./find.js";
 import { explainHandle } from "./handle.js";
+import { explainKey } from "./key.js";
 import { explainLeader } from "./leader.js";
 import { explainNode } from "./node.js";
 import { explainSession } from "./session.js";
@@ -9,7 +10,7 @@ import type { ExplainWorld } from "./world.js";
 
 export type { ExplainWorld, LeadershipView, LeaderNote } from "./world.js";
 
-/** Explains the state of a session, handle, node or the leader. Rejects if it does not exist. */
+/** Explains the state of a session, handle, resume key, node or the leader. Rejects if it does not exist. */
 export async function explain(
   world: ExplainWorld,
   request: v1.IExplainRequest,
@@ -21,6 +22,8 @@ export async function explain(
       return explainSession(world, findSession(world.state, id));
     case "handle":
       return explainHandle(world, await findHandle(world.state, world.events, id, pause));
+    case "key":
+      return explainKey(world, id);
     case "node":
       return explainNode(world, findNode(world.state, world.events, id));
     case "leader":
@@ -29,7 +32,7 @@ export async function explain(
       throw new HoldfastError(
         ErrorCode.INVALID_ARGUMENT,
         `cannot explain ${JSON.stringify(request.kind ?? "")}: unknown kind`,
-        { next: "holdfast explain session|handle|node ID, or holdfast explain leader" },
+        { next: "holdfast explain session|handle|key|node ID, or holdfast explain leader" },
       );
   }
 }

@@ -3,6 +3,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { count, num } from "../../wire/format.js";
 import { quoted } from "../../wire/shell.js";
+import { serverStateOf } from "./key.js";
 import { isOperationStep, operationStep, reply, span, step, stepOf } from "./text.js";
 import type { ExplainWorld, Step } from "./world.js";
 import { failoversOf } from "../former-owners.js";
@@ -22,7 +23,7 @@ export function explainNode(world: ExplainWorld, name: string): v1.IExplainReply
       "holdfast nodes",
     );
   }
-  const { text, next } = stateOf(world, node);
+  const { text, next } = node.foreign ? serverStateOf(world, node) : stateOf(world, node);
   return reply(nodeChain(world, node), `Node ${name}, incarnation ${node.incarnation}: ${text}`, next);
 }
 
@@ -64,6 +65,7 @@ function withReason(event: v1.IEvent): string {
 
 function failoverText(record: v1.IFailoverRecord): string {
   const to = record.to?.length ? record.to.join(", ") : "no node";
+  if (record.keys) return `${record.kind} ${num(record.id)}: ${count(record.keys, "key")} to ${to}`;
   return `${record.kind} ${num(record.id)}: ${count(num(record.sessions), "session")} with ${count(num(record.handles), "handle")} to ${to}`;
 }
 

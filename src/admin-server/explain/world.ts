@@ -8,6 +8,8 @@ export interface ExplainWorld {
   readonly events: readonly v1.IEvent[];
   /** False for a handle that the caller may not see. Absent: it sees all. */
   readonly shows?: (handle: v1.IHandleRecord) => boolean;
+  /** The same for the resume keys of a file server. */
+  readonly showsKeysOf?: (server: string) => boolean;
   /** Cluster time in ms. */
   readonly nowMs: number;
   readonly leadership: LeadershipView;

@@ -9,9 +9,9 @@ import { duration, localTime, printable, time } from "../../wire/format.js";
 import { isForPrograms, printResponse, printDocument, renderTable, type Column } from "../output.js";
 
 /** What the cluster explains; anything else is an error code. */
-const KINDS: readonly string[] = ["session", "handle", "node", "leader"];
+const KINDS: readonly string[] = ["session", "handle", "key", "node", "leader"];
 
-/** `holdfast explain session|handle|node ID`, `explain leader`, `explain CODE`. */
+/** `holdfast explain session|handle|key|node ID`, `explain leader`, `explain CODE`. */
 export async function explain(context: CliContext, what: string, id: string | undefined): Promise<number> {
   if (!KINDS.includes(what)) {
     if (id !== undefined) throw usageError(`explain ${what} ${id}: there is no such kind`, USAGE);
@@ -28,7 +28,7 @@ export async function explain(context: CliContext, what: string, id: string | un
   return EXIT.ok;
 }
 
-const USAGE = "holdfast explain session|handle|node ID, holdfast explain leader, holdfast explain CODE";
+const USAGE = "holdfast explain session|handle|key|node ID, holdfast explain leader, holdfast explain CODE";
 
 interface StepRow {
   readonly revision: number | null;

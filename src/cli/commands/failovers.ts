@@ -57,6 +57,7 @@ const FAILOVER_COLUMNS: readonly Column<FailoverRow>[] = [
   { title: "OPERATION", wide: true, show: (row) => row.operation },
   { title: "REASON", wide: true, show: (row) => row.reason },
   { title: "REV", right: true, wide: true, show: (row) => row.revision },
+  { title: "KEYS", right: true, show: (row) => row.keys },
 ];
 
 /** `holdfast failovers [list | show ID]`. */
@@ -86,10 +87,13 @@ function story(row: FailoverRow): string {
     `  ${name.padEnd(10)}${value.padStart(11)}${what === "" ? "" : `   ${what}`}`;
   const idle = row.idle === 0 ? "" : `${row.idle} had no durable handle to reclaim, `;
   const counts = `${row.back} reconnected, ${row.movedOn} moved again, ${idle}${row.lost} did not reconnect, ${row.awaited} ${row.awaited === 1 ? "is" : "are"} awaited`;
+  const way = `from ${row.formerOwners.join(", ") || "no node"} to ${row.to.join(", ") || "no node"}`;
   const operation = row.operation === "" ? "" : `, operation ${row.operation}`;
   return [
     `${row.kind} ${row.id} (${row.cause}${operation})${row.when === "" ? "" : `, ${row.when}`}`,
-    `${count(row.sessions, "session")} with ${count(row.handles, "handle")}, from ${row.formerOwners.join(", ") || "no node"} to ${row.to.join(", ") || "no node"}; ${counts}`,
+    row.keys > 0
+      ? `${count(row.keys, "resume key")}, ${way}`
+      : `${count(row.sessions, "session")} with ${count(row.handles, "handle")}, ${way}; ${counts}`,
     ...(row.reason === "" ? [] : [`Reason: ${row.reason}`]),
     "",
     ...PHASES.map(({ key, name, what }) => line(name, precise(row[key]), what)),

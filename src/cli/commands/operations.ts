@@ -40,8 +40,8 @@ function toRow(record: Decoded<v1.IOperationRecord>) {
     operation: record.id,
     kind: record.kind,
     state: record.state,
-    items: items.length,
-    moved: items.filter((item) => item.state === "moved").length,
+    items: items[0]?.keys || items.length,
+    moved: items[0]?.keys ? items[0].keysMoved : items.filter((item) => item.state === "moved").length,
     by: record.requestedBy,
     reason: record.reason,
     forced: record.forced,
@@ -66,7 +66,7 @@ export async function listOps(context: CliContext): Promise<number> {
 type ItemRow = ReturnType<typeof itemRow>;
 
 /** Before and after, one row a session. */
-export const ITEM_COLUMNS: readonly Column<ItemRow>[] = [
+const SESSION_COLUMNS: readonly Column<ItemRow>[] = [
   { title: "SESSION", right: true, show: (row) => row.session },
   { title: "FROM", show: (row) => row.from },
   { title: "EPOCH", right: true, show: (row) => row.epochBefore },
@@ -76,6 +76,26 @@ export const ITEM_COLUMNS: readonly Column<ItemRow>[] = [
   { title: "FREEZE", right: true, show: (row) => figure(row.freezeMs, fineDuration) },
   { title: "ERROR", text: true, show: (row) => row.error },
 ];
+
+const KEY_COLUMNS: readonly Column<ItemRow>[] = [
+  { title: "KEY", long: true, show: (row) => row.key },
+  ...SESSION_COLUMNS.slice(1, 6),
+];
+
+/** For all keys of a file server. Without a target they are spread over its group. */
+const SERVER_COLUMNS: readonly Column<ItemRow>[] = [
+  { title: "KEYS", right: true, show: (row) => row.keys },
+  { title: "FROM", show: (row) => row.from },
+  { title: "TO", show: (row) => row.to || "its group" },
+  { title: "MOVED", right: true, show: (row) => row.keysMoved },
+  { title: "STATE", show: (row) => row.state },
+];
+
+/** An operation moves sessions, or has one item for keys. */
+export function itemColumns([first]: readonly Decoded<v1.IOperationItem>[]): readonly Column<ItemRow>[] {
+  if (!first?.keys) return SESSION_COLUMNS;
+  return first.key === "" ? SERVER_COLUMNS : KEY_COLUMNS;
+}
 
 /** An item of a plan or an operation as a row. */
 export function itemRow(item: Decoded<v1.IOperationItem>) {
@@ -88,6 +108,7 @@ export function itemRow(item: Decoded<v1.IOperationItem>) {
     state: item.state,
     freezeMs: isMeasured(item) ? frozenMs(item) : null,
     error: item.error,
+    ...(item.keys > 0 && { key: item.key, keys: item.keys, keysMoved: item.keysMoved }),
   };
 }
 
@@ -117,9 +138,9 @@ export function showOperation(context: CliContext, record: Decoded<v1.IOperation
   const { items: count, ...operation } = toRow(record);
   printListing(context, {
     kind: "Operation",
-    columns: ITEM_COLUMNS,
+    columns: itemColumns(record.items),
     rows: record.items.map(itemRow),
-    extra: { ...operation, sessions: count },
+    extra: { ...operation, ...(record.items[0]?.keys ? { sessions: 0, keys: count } : { sessions: count }) },
   });
   const { state, moved } = operation;
   if (state === "running") {
@@ -139,7 +160,7 @@ function whatIsLeft(record: Decoded<v1.IOperationRecord>, left: number, count: n
   const next =
     record.kind === "drain"
       ? `holdfast drain ${quoted(from)} moves the rest, holdfast uncordon ${quoted(from)} abandons the drain`
-      : "holdfast sessions shows where they are; repeat the transfer to move the rest";
+      : `holdfast ${record.items[0]?.keys ? "keys" : "sessions"} shows where they are; repeat the transfer to move the rest`;
   return `${left} of ${count} were not moved from ${from}. Next: ${next}`;
 }
 
@@ -157,7 +178,9 @@ export async function waitForOperation(context: CliContext, id: string): Promise
       const record = await findOperation(context, id);
       if (record.state !== "running") {
         endedAt ??= Date.now();
-        const heard = record.items.every((item) => item.state !== "moved" || isMeasured(item));
+        const heard = record.items.every(
+          (item) => item.state !== "moved" || item.keys > 0 || isMeasured(item),
+        );
         if (heard || Date.now() - endedAt >= MEASURED_WITHIN_MS) return showOperation(context, record);
       } else if (Date.now() >= deadline) {
         throw new HoldfastError(ErrorCode.DEADLINE_EXCEEDED, `operation ${id} is still in progress`, {

@@ -11,7 +11,7 @@ import { duration, printable } from "../../wire/format.js";
 import { isForPrograms, printResponse, printDocument, renderTable } from "../output.js";
 import { sessionId } from "../session-id.js";
 import { quoted } from "../../wire/shell.js";
-import { findOperation, ITEM_COLUMNS, itemRow, waitForOperation } from "./operations.js";
+import { findOperation, itemColumns, itemRow, waitForOperation } from "./operations.js";
 import { requestedBy } from "./schedule.js";
 
 /** Options of `holdfast transfer` and `holdfast drain`. */
@@ -19,6 +19,7 @@ export interface TransferOptions {
   readonly session?: string;
   readonly handle?: string;
   readonly share?: string;
+  readonly key?: string;
   readonly node?: string;
   readonly to?: string;
   readonly dryRun?: boolean;
@@ -30,7 +31,7 @@ export interface TransferOptions {
   readonly async?: boolean;
 }
 
-/** `holdfast transfer`: moves sessions to another node without an error for their clients. */
+/** `holdfast transfer`: moves sessions or resume keys to another node without an error for their clients. */
 export async function transfer(
   context: CliContext,
   options: TransferOptions,
@@ -45,6 +46,7 @@ export async function transfer(
   const request: v1.ITransferRequest = {
     sessionId: sessionId(options.session),
     share: options.share ?? "",
+    key: options.key ?? "",
     node: options.node ?? "",
     to: options.to ?? "",
     planHash: options.applyPlan ?? "",
@@ -91,7 +93,7 @@ async function noteOf(
 }
 
 function epoch(text = "0"): number {
-  if (!/^\d{1,15}$/.test(text))
+  if (!/^\d{1,16}$/.test(text))
     throw usageError(`--expect-epoch ${text} is not a number`, "holdfast sessions");
   return Number(text);
 }
@@ -119,7 +121,7 @@ async function showPlan(context: CliContext, request: v1.ITransferRequest): Prom
       items: rows,
     });
   } else {
-    context.out(renderTable(ITEM_COLUMNS.slice(0, 4), rows, false));
+    context.out(renderTable(itemColumns(plan.items).slice(0, 4), rows, false));
     context.out("");
     context.out(
       renderTable(
@@ -137,7 +139,7 @@ async function showPlan(context: CliContext, request: v1.ITransferRequest): Prom
     const freeze = plan.expectedFreezeMs
       ? duration(plan.expectedFreezeMs)
       : "unknown, no transfer has been measured yet";
-    context.out(`\nexpected freeze per session: ${freeze}`);
+    context.out(plan.items.some(({ keys }) => keys > 0) ? "" : `\nexpected freeze per session: ${freeze}`);
     if (request.force) context.out(`expected wait for owners: at most ${duration(plan.expectedWaitMs)}`);
     context.out(`plan ${plan.hash}`);
   }
@@ -145,6 +147,7 @@ async function showPlan(context: CliContext, request: v1.ITransferRequest): Prom
     context.say("nothing would change");
     return EXIT.noChange;
   }
+  if (plan.next !== "") context.say(`Next: ${plan.next}`);
   if (blockers.length > 0) return EXIT.precondition;
   context.say(`nothing was done. Next: the same command with --apply-plan ${plan.hash} instead of --dry-run`);
   return EXIT.ok;

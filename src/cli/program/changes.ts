@@ -85,7 +85,7 @@ export function addMoves(program: Command): void {
   move(
     addCommand(program, "transfer", {
       group: "Maintain",
-      does: "Move sessions to another node, transparently to their clients",
+      does: "Move sessions or resume keys to another node, transparently to their clients",
       examples: ["holdfast transfer --node n1 --to n2 --dry-run", "holdfast transfer --share demo --to n3"],
       globals: "cluster+output",
     }),
@@ -93,14 +93,15 @@ export function addMoves(program: Command): void {
     .option("--session <id>", "move this session")
     .option("--handle <id>", "move only this handle, with its locks")
     .option("--share <name>", "move all sessions with handles in this share")
-    .option("--node <name>", "move all sessions of this node")
+    .option("--key <key>", "move this resume key")
+    .option("--node <name>", "move all sessions of this node, or all keys of this file server")
     .option("--expect-owner <node>", "proceed only if this node is the owner; else exit 5")
     .option("--expect-epoch <epoch>", "proceed only at this epoch; else exit 5")
     .action(action<[TransferOptions]>(async (context, o) => (await transfers()).transfer(context, o)));
   move(
     addCommand(program, "drain <node>", {
       group: "Maintain",
-      does: "Cordon a node and move all its sessions away",
+      does: "Cordon a node and move all its sessions or keys away",
       examples: ["holdfast drain n2 --reason 'kernel upgrade'"],
       globals: "cluster+output",
     }),

@@ -62,7 +62,7 @@ export function addEvents(program: Command): void {
 export function addExplain(program: Command): void {
   addCommand(program, "explain <what> [id]", {
     group: "Inspect",
-    does: "Explain the state of a session, handle, node or the leader, or an error code",
+    does: "Explain the state of a session, handle, resume key, node or the leader, or an error code",
     examples: ["holdfast explain node n3", "holdfast explain leader", "holdfast explain SHARING_VIOLATION"],
     globals: "query",
   }).action(

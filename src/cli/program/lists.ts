@@ -32,11 +32,30 @@ export function addLists(program: Command): void {
     })
       .addOption(new Option("--node <name>", "only what this node owns"))
       .action(action<[ListFilters]>(async (context, filters) => (await load())(context, filters)));
-  list(
+  const nodes = list(
     "nodes",
     "List the file nodes with their status and load",
     async () => (await import("../commands/nodes.js")).nodes,
   );
+  addCommand(nodes, "remove <server>", {
+    does: "Forget a file server of your own that is gone for good",
+    examples: ["holdfast nodes remove kv-a"],
+    globals: "cluster+output",
+  })
+    .option("--drop-keys", "delete its resume keys that no server has taken over")
+    .action(
+      action<[string, { dropKeys?: boolean }]>(async (context, server, o) =>
+        (await import("../commands/keys.js")).removeServer(context, server, o.dropKeys ?? false),
+      ),
+    );
+  list(
+    "keys",
+    "List resume keys with their owner and epoch",
+    async () => (await import("../commands/keys.js")).keys,
+  )
+    .option("--group <group>", "only of the file servers in this group")
+    .option("--prefix <text>", "only keys that begin with this")
+    .option("--show-state", "also show what is stored under each key");
   list(
     "sessions",
     "List sessions with their owner, epoch and state",

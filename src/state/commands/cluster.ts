@@ -6,8 +6,10 @@ import { EventKind } from "../events.js";
 import { clusterVersionOf } from "../versions.js";
 import { chooseFileIds } from "../steps/file-ids.js";
 import { finishEffect } from "../steps/finishing.js";
+import { endKeyTakeover } from "../steps/key-takeover.js";
 import { nodeGone } from "../steps/locking.js";
 import { endTakeover } from "../steps/takeover.js";
+import { nextKeyEpoch, passFormerKeyEpochs, passLostTokens } from "../steps/tokens.js";
 import { FORMAT_VERSION } from "../store.js";
 import { memberRecord, MemberRow } from "../tables/records.js";
 import { fail, type Tx } from "../tx.js";
@@ -121,8 +123,10 @@ export function raiseLevel(tx: Tx, command: Decoded<v1.IRaiseLevel>): v1.IComman
     return fail(ErrorCode.NO_CHANGE, `the cluster is at level ${clusterVersionOf(cluster.r)} already`);
   const uid = cluster.r.uid || command.clusterUid;
   if (!isUid(uid)) return fail(ErrorCode.INVALID_ARGUMENT, "the id of a cluster is 32 hexadecimal digits");
+  const hadOrderedKeys = tx.has("orderedKeys");
   cluster.r.uid = uid;
   cluster.r.level = version;
+  if (!hadOrderedKeys && tx.has("orderedKeys")) passFormerKeyEpochs(tx);
   // Programs that know no versions look at this, and refuse to load what they would misread.
   cluster.r.formatVersion = version;
   tx.store.touch(cluster);
@@ -170,6 +174,15 @@ export function beginAnew(tx: Tx, command: Decoded<v1.IBeginAnew>): v1.ICommandR
     forgetNodes(tx);
     forgetEffects(tx);
   }
+  if (command.wallMs === 0) r.awaitsDate = command.fromSnapshot && tx.has("orderedKeys");
+  else {
+    passLostTokens(tx, command.wallMs);
+    // The lost part of the log may have moved a key, or stored under it, so its owner has to claim it again.
+    for (const key of tx.store.keys.byName.values()) {
+      key.epoch = nextKeyEpoch(tx, key.epoch);
+      tx.store.touch(key);
+    }
+  }
   tx.emit(EventKind.cluster, "", `cluster ${r.clusterId} begins anew`);
   return {};
 }
@@ -179,6 +192,7 @@ function forgetNodes(tx: Tx): void {
   const { nodes, sessions, keys } = tx.store;
   for (const node of nodes.values()) {
     endTakeover(tx, node);
+    endKeyTakeover(tx, node);
     node.r.status = v1.NodeStatus.NODE_DOWN;
     node.r.reason = "of the cluster whose snapshot this was";
     node.r.changedRevision = tx.revision;
@@ -210,5 +224,6 @@ function forgetEffects(tx: Tx): void {
 export function advanceTime(tx: Tx, command: Decoded<v1.IAdvanceTime>): v1.ICommandResult {
   const wallMs = command.wallMs;
   if (wallMs > tx.nowMs) tx.store.cluster.r.zeroWallMs = wallMs - tx.nowMs;
+  if (wallMs > 0 && tx.store.cluster.r.awaitsDate) passLostTokens(tx, wallMs);
   return {};
 }

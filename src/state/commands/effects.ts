@@ -5,14 +5,15 @@ import { limits } from "../../wire/limits.js";
 import { idOf } from "../ids.js";
 import { addEffect } from "../steps/effect-rows.js";
 import { attemptEffect, effectOf } from "../steps/effects.js";
-import { enterSession, enterHandle, unknownHandle } from "../steps/fence.js";
+import { checkNode, enterSession, enterHandle, unknownHandle } from "../steps/fence.js";
 import { finishEffect as finish } from "../steps/finishing.js";
 import { beginHold, heldProblem } from "../legacy/directory-hold.js";
 import { effectIdentity } from "../steps/identity.js";
-import { keyFence } from "../steps/key-fence.js";
+import { inOrder, keyFence } from "../steps/key-fence.js";
 import { onceOnly } from "../steps/reply-cache.js";
 import { advanceSequence, markUsed } from "../steps/using.js";
 import type { HandleRow } from "../tables/handle-row.js";
+import type { KeyRow } from "../tables/resume-keys.js";
 import { SessionRow } from "../tables/sessions.js";
 import { fail, failed, type Tx } from "../tx.js";
 import {
@@ -90,29 +91,40 @@ function effectProblem(
 
 /** Of a file server that is not ours: under a resume key, opaque here; handed over with the key. */
 function beginForeign(tx: Tx, command: Decoded<v1.IBeginEffect>): v1.ICommandResult {
-  const given = orEmpty(command.effect, v1.EffectRecord);
   const fence = orEmpty(command.fence, v1.Fence);
-  const key = keyFence(tx, given.key, fence.node, fence.nodeIncarnation, fence.epoch);
-  if ("error" in key) return key;
+  const found = keyFence(tx, command.effect?.key ?? "", fence.node, fence.nodeIncarnation, fence.epoch);
+  if ("error" in found) return found;
+  const { row } = found;
+  return inOrder(tx, row, command, addForeign, latestForeign);
+}
+
+function latestForeign(tx: Tx, key: KeyRow): v1.ICommandResult {
+  const effect = tx.store.effects.ofKey(key.key).at(-1);
+  if (effect === undefined) return fail(ErrorCode.NO_CHANGE, "its outcome is committed already");
+  return { effect: { status: v1.EffectResult.Status.PERFORM, effect: { ...effect.r } } };
+}
+
+function addForeign(tx: Tx, key: KeyRow, command: Decoded<v1.IBeginEffect>): v1.ICommandResult {
+  const given = orEmpty(command.effect, v1.EffectRecord);
   const problem = bytesProblem("description", given.description, limits.keyStateBytesMax);
   if (problem !== null) return problem;
   const request = command.request;
-  for (const effect of request?.sequence ? tx.store.effects.ofKey(key.row.key) : []) {
+  for (const effect of request?.sequence ? tx.store.effects.ofKey(key.key) : []) {
     const begun = effect.r.request;
     // Slot zero is left out of what is stored, as the wire leaves it out.
     if ((begun?.slot ?? 0) === (request?.slot ?? 0) && begun?.sequence === request?.sequence)
       return { effect: { status: v1.EffectResult.Status.PERFORM, effect: { ...effect.r } }, repeated: true };
   }
-  if (tx.store.effects.ofKey(key.row.key).length >= limits.slotsPerSession)
+  if (tx.store.effects.ofKey(key.key).length >= limits.slotsPerSession)
     return fail(
       ErrorCode.LIMIT_EXCEEDED,
       `a key has at most ${limits.slotsPerSession} effects without an outcome`,
     );
   const effect = addEffect(tx, {
     kind: v1.EffectKind.EFFECT_FOREIGN,
-    owner: key.row.owner,
-    ownerIncarnation: key.row.ownerIncarnation,
-    key: key.row.key,
+    owner: key.owner,
+    ownerIncarnation: key.ownerIncarnation,
+    key: key.key,
     description: given.description,
     request: request ? { ...request } : null,
   });
@@ -137,7 +149,13 @@ export function finishEffect(tx: Tx, command: Decoded<v1.IFinishEffect>): v1.ICo
     heldProblem(tx, effect, command.held),
   );
   if (problem !== null) return problem;
-  return finish(tx, effect, command);
+  const key = tx.has("orderedKeys") ? tx.store.keys.byName.get(r.key) : undefined;
+  if (key === undefined) return finish(tx, effect, command);
+  // A dead server's keys move in slices, and its heir alone decides what became of the effect.
+  const down = checkNode(tx, command.node, command.nodeIncarnation);
+  if (down !== null) return failed(down);
+  const run = () => finish(tx, effect, command);
+  return inOrder(tx, key, command, run, run);
 }
 
 /** A handle keeps it in a few bits: one that does not exist would stop every member at this entry, at each start again. */

@@ -4,12 +4,16 @@ import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { EventKind } from "../events.js";
 import { own } from "../ids.js";
-import { dropEffect, tellOwner } from "../steps/effect-rows.js";
 import { checkNode } from "../steps/fence.js";
-import { keyFence } from "../steps/key-fence.js";
+import { inOrder, keyFence, overtaken } from "../steps/key-fence.js";
+import { isOrphaned, keyEvent, moveKey, noteSequence, removeKey } from "../steps/key-rows.js";
+import { countInTakeover } from "../steps/key-takeover.js";
+import { groupOf, keyCandidates, placeText } from "../steps/placement.js";
+import { nextKeyEpoch } from "../steps/tokens.js";
+import type { NodeRow } from "../tables/records.js";
 import { KeyRow } from "../tables/resume-keys.js";
 import { fail, failed, type Tx } from "../tx.js";
-import { bytesProblem, keyProblem } from "../validate.js";
+import { bytesProblem, keyProblem, type Problem } from "../validate.js";
 
 /**
  * A file server takes a resume key: a new one, one whose owner is dead, or, naming its epoch, one that its owner gives up.
@@ -24,11 +28,20 @@ export function claimKey(tx: Tx, command: Decoded<v1.IClaimKey>): v1.ICommandRes
   const problem = keyProblem(key) ?? bytesProblem("state", command.state, limits.keyStateBytesMax);
   if (problem !== null) return problem;
   const row = tx.store.keys.byName.get(key);
+  const claimant = tx.store.nodes.get(node) as NodeRow;
+  const owner = tx.store.nodes.get(row?.owner ?? node) ?? claimant;
+  if (tx.has("orderedKeys") && command.deniedGroups.includes(groupOf(owner.r)))
+    return fail(ErrorCode.PERMISSION_DENIED, `resume key "${key}" is of a group that ${node} is not in`);
+  const latest = claimant.r.keySequence;
+  noteSequence(tx, claimant, command.sequence);
+  if (row?.owner === node && row.ownerIncarnation === incarnation)
+    return inOrder(tx, row, command, owned, owned);
+  // The key that would remember this server's later commands is gone, or another's.
+  if (command.sequence !== 0 && command.sequence <= latest) return overtaken(key, command.sequence, latest);
+  const elsewhere = drainedTo(tx, claimant, key, row);
+  if (elsewhere !== null) return elsewhere;
   if (row === undefined) return create(tx, command, key);
-  if (row.owner === node && row.ownerIncarnation === incarnation)
-    return { key: row.toRecord(), repeated: true };
-  const owner = tx.store.nodes.get(row.owner);
-  const orphaned = !owner?.up || owner.r.incarnation !== row.ownerIncarnation;
+  const orphaned = isOrphaned(tx.store, row);
   const expected = command.expectEpoch;
   const allowed = expected === 0 ? orphaned : expected === row.epoch;
   if (!allowed)
@@ -37,7 +50,23 @@ export function claimKey(tx: Tx, command: Decoded<v1.IClaimKey>): v1.ICommandRes
       `resume key "${key}" is owned by ${row.owner} at epoch ${row.epoch}`,
       { owner: tx.store.address(row.owner), epoch: row.epoch },
     );
-  return take(tx, row, node, incarnation);
+  moveKey(tx, row, claimant);
+  if (orphaned) countInTakeover(tx, owner, claimant);
+  return { key: row.toRecord() };
+}
+
+function owned(_tx: Tx, row: KeyRow): v1.ICommandResult {
+  return { key: row.toRecord(), repeated: true };
+}
+
+/** A draining server gets no further keys while another can serve them: the client is sent there. */
+function drainedTo(tx: Tx, claimant: NodeRow, key: string, row: KeyRow | undefined): Problem {
+  if (!claimant.r.draining || !tx.has("orderedKeys") || (row && !isOrphaned(tx.store, row))) return null;
+  const peer = placeText(keyCandidates(tx.store, claimant), key);
+  if (peer === null) return null;
+  return fail(ErrorCode.NOT_OWNER, `${claimant.r.name} is draining; ${peer.r.name} takes new resume keys`, {
+    owner: tx.store.address(peer.r.name),
+  });
 }
 
 function create(tx: Tx, command: Decoded<v1.IClaimKey>, key: string): v1.ICommandResult {
@@ -50,67 +79,57 @@ function create(tx: Tx, command: Decoded<v1.IClaimKey>, key: string): v1.IComman
   const row = new KeyRow(key, own(command.state));
   row.owner = command.node;
   row.ownerIncarnation = command.nodeIncarnation;
-  row.epoch = 1;
+  row.epoch = nextKeyEpoch(tx, 0);
+  if (tx.has("orderedKeys")) {
+    row.ownedRevision = tx.revision;
+    row.sequence = command.sequence;
+  }
   row.version = 1;
   row.timeoutMs = command.timeoutMs;
   row.changedRevision = tx.revision;
   tx.store.keys.add(row);
   tx.store.touch(row);
-  tx.emit(EventKind.keyClaimed, "", `key ${key} claimed by ${row.owner}`);
-  return { key: row.toRecord() };
-}
-
-function take(tx: Tx, row: KeyRow, node: string, incarnation: number): v1.ICommandResult {
-  const from = row.owner;
-  tx.store.keys.setOwner(row, node, incarnation);
-  row.epoch++;
-  row.deadlineMs = 0;
-  row.changedRevision = tx.revision;
-  tx.store.touch(row);
-  for (const effect of tx.store.effects.ofKey(row.key)) {
-    tx.store.effects.setOwner(effect, node, incarnation);
-    effect.r.handedOver++;
-    tx.store.touch(effect);
-    tellOwner(tx, effect);
-  }
-  tx.emit(EventKind.keyMoved, from, `key ${row.key} moved from ${from} to ${node}`, { key: row.toRecord() });
+  tx.emit(EventKind.keyClaimed, "", `key ${key} claimed by ${row.owner}`, keyEvent(tx, row));
   return { key: row.toRecord() };
 }
 
 /** Replaces the state under a resume key. The hottest command: no event, and the response does not carry the state back. */
 export function storeKey(tx: Tx, command: Decoded<v1.IStoreKey>): v1.ICommandResult {
-  const key = command.key;
-  const found = keyFence(tx, key, command.node, command.nodeIncarnation, command.epoch);
-  if ("error" in found) return found;
-  const { row } = found;
+  const found = keyFence(tx, command.key, command.node, command.nodeIncarnation, command.epoch);
+  return "error" in found ? found : inOrder(tx, found.row, command, store, stored);
+}
+
+function store(tx: Tx, row: KeyRow, command: Decoded<v1.IStoreKey>): v1.ICommandResult {
   const problem = bytesProblem("state", command.state, limits.keyStateBytesMax);
   if (problem !== null) return problem;
   const expected = command.expectVersion;
   if (expected !== 0 && expected !== row.version)
     return fail(
       ErrorCode.PRECONDITION_FAILED,
-      `resume key "${key}" is at version ${row.version}, not ${expected}`,
+      `resume key "${row.key}" is at version ${row.version}, not ${expected}`,
     );
   row.state = own(command.state);
   row.version++;
   row.changedRevision = tx.revision;
   tx.store.touch(row);
-  return {
-    key: { key, epoch: row.epoch, version: row.version, owner: row.owner, changedRevision: tx.revision },
-  };
+  return stored(tx, row);
+}
+
+function stored(_tx: Tx, { key, epoch, version, owner, changedRevision }: KeyRow): v1.ICommandResult {
+  return { key: { key, epoch, version, owner, changedRevision } };
 }
 
 /** The owner needs a key no more. */
 export function releaseKey(tx: Tx, command: Decoded<v1.IReleaseKey>): v1.ICommandResult {
-  const key = command.key;
-  const found = keyFence(tx, key, command.node, command.nodeIncarnation, command.epoch);
-  if ("error" in found) return found;
-  const open = tx.store.effects.ofKey(key)[0];
+  const found = keyFence(tx, command.key, command.node, command.nodeIncarnation, command.epoch);
+  return "error" in found ? found : inOrder(tx, found.row, command, release, release);
+}
+
+function release(tx: Tx, row: KeyRow): v1.ICommandResult {
+  const open = tx.store.effects.ofKey(row.key)[0];
   if (open !== undefined)
     return fail(ErrorCode.PRECONDITION_FAILED, `effect ${open.r.id} under the key has no outcome yet`);
-  tx.store.keys.remove(found.row);
-  tx.store.drop(found.row);
-  tx.emit(EventKind.keyReleased, "", `key ${key} released by ${found.row.owner}`);
+  removeKey(tx, row, EventKind.keyReleased, `key ${row.key} released by ${row.owner}`);
   return {};
 }
 
@@ -121,9 +140,6 @@ export function expireKey(tx: Tx, command: Decoded<v1.IExpireKey>): v1.ICommandR
   const same = row.epoch === command.epoch && row.deadlineMs === command.deadlineMs;
   if (!same || row.deadlineMs === 0 || tx.nowMs < row.deadlineMs)
     return fail(ErrorCode.NO_CHANGE, `resume key "${row.key}" was claimed, or is not due yet`);
-  for (const effect of tx.store.effects.ofKey(row.key)) dropEffect(tx, effect);
-  tx.store.keys.remove(row);
-  tx.store.drop(row);
-  tx.emit(EventKind.keyExpired, "", `key ${row.key} expired; ${row.owner} is gone`);
+  removeKey(tx, row, EventKind.keyExpired, `key ${row.key} expired; ${row.owner} is gone`);
   return {};
 }

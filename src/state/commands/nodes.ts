@@ -3,6 +3,7 @@ import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { EventKind } from "../events.js";
+import { endKeyTakeover, hasKeysWaiting, noteKeyTakeover } from "../steps/key-takeover.js";
 import { noteItem } from "../steps/operations.js";
 import {
   awaitClients,
@@ -31,6 +32,8 @@ export function registerNode(tx: Tx, command: Decoded<v1.IRegisterNode>): v1.ICo
   if (problem !== null) return problem;
   const name = given.name;
   const incarnation = given.incarnation;
+  if (tx.store.cluster.r.awaitsDate)
+    return fail(ErrorCode.NOT_READY, "the restored cluster has yet to choose its fencing tokens");
   const there = tx.store.nodes.get(name);
   if (there === undefined) return registerNew(tx, given);
   if (incarnation < there.r.incarnation)
@@ -40,6 +43,8 @@ export function registerNode(tx: Tx, command: Decoded<v1.IRegisterNode>): v1.ICo
       { epoch: there.r.incarnation },
     );
   if (incarnation === there.r.incarnation) return registerAgain(tx, there, given);
+  if (command.afterPredecessor && there.up && tx.has("orderedKeys"))
+    return fail(ErrorCode.NOT_READY, `incarnation ${there.r.incarnation} of ${name} still holds its lease`);
   return registerSuccessor(tx, there, given);
 }
 
@@ -66,8 +71,9 @@ function registerNew(tx: Tx, given: v1.INodeRecord): v1.ICommandResult {
   row.r.reason = "";
   row.r.takeoverId = 0;
   row.r.fencing = false;
+  row.r.keyTakeoverId = 0;
   nodes.set(row.r.name, row);
-  nodeUp(tx, row);
+  nodeUp(tx, row, given);
   return adopt(tx, row);
 }
 
@@ -98,10 +104,10 @@ function registerSuccessor(tx: Tx, node: NodeRow, given: v1.INodeRecord): v1.ICo
   endTakeover(tx, node);
   update(node, given);
   node.r.incarnation = given.incarnation ?? 0;
-  nodeUp(tx, node);
+  nodeUp(tx, node, given);
   const had = tx.store.sessions.ofOwner(node.r.name).size;
   const moved = reownAll(tx, node, node, `${node.r.name} started again`);
-  if (had > 0 || moved.keys > 0)
+  if (had > 0 || moved.keys > 0 || hasKeysWaiting(tx, node))
     record(tx, node, moved, wasUp ? "restarted before it was declared down" : "restarted");
   return adopt(tx, node);
 }
@@ -116,7 +122,12 @@ function update(node: NodeRow, given: v1.INodeRecord): void {
   node.r.foreign = fresh.foreign;
 }
 
-function nodeUp(tx: Tx, node: NodeRow): void {
+function nodeUp(tx: Tx, node: NodeRow, given: v1.INodeRecord): void {
+  // They hold for the whole incarnation: a lease that got shorter would break the promises that are running.
+  const chooses = node.r.foreign && tx.has("orderedKeys");
+  node.r.leaseMs = chooses ? (given.leaseMs ?? 0) : 0;
+  node.r.handsOverKeys = chooses && given.handsOverKeys === true;
+  node.r.keySequence = 0;
   node.r.status = v1.NodeStatus.NODE_UP;
   node.r.leaseEpoch = tx.has("leaseEpochs") ? tx.revision : 0;
   node.r.revokedFor = "";
@@ -137,7 +148,8 @@ function adopt(tx: Tx, node: NodeRow): v1.ICommandResult {
     const effects = node.r.foreign ? 0 : tx.store.effects.ofOwner(other.r.name).length;
     if (sessions + effects + tx.store.keys.ofOwner(other.r.name).size === 0) continue;
     const moved = reownAll(tx, other, null, `adopted: ${other.r.name} is down`);
-    if (moved.sessions > 0 || moved.keys > 0) record(tx, other, moved, "adopted when a node came up");
+    if (moved.sessions > 0 || moved.keys > 0 || hasKeysWaiting(tx, other))
+      record(tx, other, moved, "adopted when a node came up");
   }
   return { node: { ...node.r } };
 }
@@ -151,6 +163,7 @@ function record(tx: Tx, from: NodeRow, moved: Moved, cause: string): void {
     sessions: moved.sessions,
     handles: moved.handles,
   });
+  noteKeyTakeover(tx, from, failover, moved.keys);
   const sessions = [...moved.to].flatMap((name) => [...tx.store.sessions.ofOwner(name)]);
   awaitClients(
     tx,
@@ -216,6 +229,7 @@ export function nodeDown(tx: Tx, command: Decoded<v1.INodeDown>): v1.ICommandRes
   if (tx.store.sessions.ofOwner(name).size > moved.stranded) beginTakeover(tx, node, failover);
   else node.waiting = null;
   reownRest(tx, node, null, moved);
+  noteKeyTakeover(tx, node, failover, moved.keys);
   failover.r.to = [...moved.to].sort();
   awaitClients(tx, failover, moved.rows);
   tx.emit(EventKind.failover, "", `${moved.sessions} sessions of ${name} have new owners`, {
@@ -310,6 +324,7 @@ export function removeNode(tx: Tx, command: Decoded<v1.IRemoveNode>): v1.IComman
   if (owned > 0)
     return fail(ErrorCode.PRECONDITION_FAILED, `node ${name} still owns ${owned} sessions, keys or effects`);
   endTakeover(tx, node);
+  endKeyTakeover(tx, node);
   tx.store.nodes.delete(name);
   tx.store.drop(node);
   tx.emit(EventKind.nodeLeft, "", `node ${name} was removed`);

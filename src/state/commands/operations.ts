@@ -4,6 +4,7 @@ import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { EventKind } from "../events.js";
 import { checkNode } from "../steps/fence.js";
+import { movesKeys } from "../rules/key-items.js";
 import { beginFailover } from "../steps/ownership.js";
 import { emitMeasured, notePause } from "../steps/pauses.js";
 import { thaw } from "../steps/thawing.js";
@@ -36,9 +37,11 @@ export function beginOperation(tx: Tx, command: Decoded<v1.IBeginOperation>): v1
     operationId: id,
     wallTime: given.wallTime,
     from: given.items?.[0]?.from ?? "",
-    to: [...new Set(given.items.map((item) => item.to))].sort(),
+    to: [...new Set(given.items.flatMap((item) => (movesKeys(item) && !item.to ? [] : item.to)))].sort(),
   });
-  const row = new OperationRow(operationRecord({ ...given, items: given.items.map(waiting) }));
+  const row = new OperationRow(
+    operationRecord({ ...given, items: given.items.map((item) => waiting(tx, item)) }),
+  );
   row.r.state = "running";
   row.r.begunMs = tx.nowMs;
   row.r.failoverId = failover.r.id;
@@ -51,13 +54,15 @@ export function beginOperation(tx: Tx, command: Decoded<v1.IBeginOperation>): v1
   return { operation: { ...row.r } };
 }
 
-function waiting(item: v1.IOperationItem): v1.IOperationItem {
-  return { ...item, handleId: new Uint8Array(item.handleId ?? []), state: "waiting" };
+function waiting(tx: Tx, item: v1.IOperationItem): v1.IOperationItem {
+  const keys = movesKeys(item) && { keysMoved: 0, keysRevision: tx.revision };
+  return { ...item, handleId: new Uint8Array(item.handleId ?? []), state: "waiting", ...keys };
 }
 
 function planOf(operation: v1.IOperationRecord): string {
   const items = (operation.items ?? []).map(
-    (item) => `${item.sessionId ?? 0}/${Buffer.from(item.handleId ?? []).toString("hex")}/${item.to ?? ""}`,
+    (item) =>
+      `${item.sessionId ?? 0}/${Buffer.from(item.handleId ?? []).toString("hex")}/${item.to ?? ""}/${item.key ?? ""}`,
   );
   return `${operation.kind ?? ""} ${operation.forced ?? false} ${items.join(" ")}`;
 }
@@ -65,6 +70,11 @@ function planOf(operation: v1.IOperationRecord): string {
 /** A plan holds only while the world is as it was when it was made. */
 function itemProblem(tx: Tx, given: v1.IOperationRecord): v1.ICommandResult | null {
   for (const item of given.items ?? []) {
+    if (movesKeys(item) && tx.has("orderedKeys")) {
+      if (!item.key || tx.store.keys.byName.get(item.key)?.epoch === item.epochBefore) continue;
+      const text = `resume key "${item.key}" has changed hands since the plan was made`;
+      return fail(ErrorCode.PRECONDITION_FAILED, text, { next: "make a new plan" });
+    }
     const session = tx.store.sessions.byId.get(item.sessionId ?? 0);
     if (session === undefined)
       return fail(ErrorCode.PRECONDITION_FAILED, `session ${item.sessionId ?? 0} does not exist any more`);
@@ -113,6 +123,10 @@ export function endOperation(tx: Tx, command: Decoded<v1.IEndOperation>): v1.ICo
   operation.r.state = state;
   operation.r.error = command.error;
   operation.r.endedMs = tx.nowMs;
+  if (state === "done")
+    operation.r.items = operation.r.items.map((item) =>
+      item.keysMoved ? { ...item, state: "moved" } : item,
+    );
   tx.store.touch(operation);
   for (const item of operation.r.items) {
     const session = tx.store.sessions.byId.get(item.sessionId ?? 0);

@@ -37,6 +37,38 @@ export function keyFence(
   return { row };
 }
 
+type KeyCommand<C> = (tx: Tx, row: KeyRow, command: C) => v1.ICommandResult;
+
+/**
+ * Runs a command of a key's owner at most once, and never after a later one. A server that gets no response sends its command
+ * to another coordinator, and the first may still commit its copy long afterwards. `repeat` responds to a copy of the latest.
+ */
+export function inOrder<C extends { readonly sequence: number }>(
+  tx: Tx,
+  row: KeyRow,
+  command: C,
+  run: KeyCommand<C>,
+  repeat: KeyCommand<C>,
+): v1.ICommandResult {
+  const { sequence } = command;
+  if (sequence === 0 || !tx.has("orderedKeys")) return run(tx, row, command);
+  if (sequence < row.sequence) return overtaken(row.key, sequence, row.sequence);
+  if (sequence === row.sequence && !row.rejected) return { ...repeat(tx, row, command), repeated: true };
+  row.sequence = sequence;
+  row.rejected = false;
+  tx.store.touch(row);
+  const result = run(tx, row, command);
+  if (result.error) row.rejected = true;
+  return result;
+}
+
+export function overtaken(key: string, sequence: number, latest: number): v1.ICommandResult {
+  return fail(
+    ErrorCode.SEQUENCE_MISORDERED,
+    `command ${sequence} on resume key "${key}" comes after command ${latest} of the same server`,
+  );
+}
+
 function rejection(result: v1.ICommandResult): v1.ICommandResult & { readonly error: v1.IErrorDetail } {
   return result as v1.ICommandResult & { readonly error: v1.IErrorDetail };
 }

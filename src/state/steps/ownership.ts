@@ -1,5 +1,6 @@
 import type { v1 } from "../../wire/index.js";
 import { EventKind } from "../events.js";
+import { reownKeysAtOnce } from "../legacy/key-takeover.js";
 import type { FailoverRow, NodeRow } from "../tables/records.js";
 import { FailoverRow as Failover, failoverRecord } from "../tables/records.js";
 import { DISCONNECTS_KEPT, type SessionRow } from "../tables/sessions.js";
@@ -9,8 +10,9 @@ import { endDelegations } from "./delegation-rows.js";
 import { closeFragile } from "./disconnecting.js";
 import { BULK_CLOSES } from "./bulk-close.js";
 import { tellOwner } from "./effect-rows.js";
+import { reownKeys } from "./key-takeover.js";
 import { nodeGone } from "./locking.js";
-import { keyCandidates, placeNumber, placeText, sessionCandidates } from "./placement.js";
+import { placeNumber, sessionCandidates } from "./placement.js";
 
 /** What moved. */
 export interface Moved {
@@ -103,7 +105,9 @@ export function reownAll(tx: Tx, node: NodeRow, heir: NodeRow | null, why: strin
 
 /** What of an incarnation is no session: keys, effects, and the responses that others wait for. */
 export function reownRest(tx: Tx, node: NodeRow, heir: NodeRow | null, moved: Moved): void {
-  moved.keys = reownKeys(tx, node, heir, moved.to);
+  moved.keys = tx.has("orderedKeys")
+    ? reownKeys(tx, node, moved.to)
+    : reownKeysAtOnce(tx, node, heir, moved.to);
   reownEffects(tx, node, heir);
   nodeGone(tx, node.r.name, heir === null ? node.r.incarnation : heir.r.incarnation - 1);
 }
@@ -142,6 +146,8 @@ export function reownEffects(tx: Tx, node: NodeRow, heir: NodeRow | null): void 
   const name = node.r.name;
   const candidates = heir === null ? sessionCandidates(tx.store, name) : [];
   for (const effect of tx.store.effects.ofOwner(name)) {
+    // Such an effect moves with its key.
+    if (effect.r.key !== "" && tx.has("orderedKeys")) continue;
     if (node.r.takeoverId !== 0 && sessionWaits(tx, effect.r, name)) continue;
     const target = heir ?? effectHeir(tx, effect.r, name, candidates);
     if (target === null || !target.up) continue;
@@ -166,32 +172,6 @@ function effectHeir(tx: Tx, effect: v1.IEffectRecord, from: string, candidates: 
   // Only its like can resolve what a file server that is not ours announced: it waits with its key.
   if (key !== undefined) return null;
   return placeNumber(candidates, effect.id ?? 0);
-}
-
-function reownKeys(tx: Tx, node: NodeRow, heir: NodeRow | null, to: Set<string>): number {
-  const keys = tx.store.keys.ofOwner(node.r.name);
-  if (keys.size === 0) return 0;
-  const candidates = heir === null ? keyCandidates(tx, node) : [];
-  let moved = 0;
-  for (const key of [...keys].sort((a, b) => (a.key < b.key ? -1 : 1))) {
-    const target = heir ?? placeText(candidates, key.key);
-    if (target === null) {
-      key.deadlineMs = key.timeoutMs === 0 ? 0 : tx.nowMs + key.timeoutMs;
-      if (key.deadlineMs !== 0) tx.store.deadlines.schedule(key, key.deadlineMs);
-    } else {
-      moved++;
-      to.add(target.r.name);
-      tx.store.keys.setOwner(key, target.r.name, target.r.incarnation);
-      key.epoch++;
-      key.deadlineMs = 0;
-      tx.emit(EventKind.keyMoved, target.r.name, `key ${key.key} moved from ${node.r.name}`, {
-        key: key.toRecord(),
-      });
-    }
-    key.changedRevision = tx.revision;
-    tx.store.touch(key);
-  }
-  return moved;
 }
 
 /** Starts the history record of a takeover or transfer. */

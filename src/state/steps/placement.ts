@@ -1,8 +1,8 @@
+import type { v1 } from "../../wire/index.js";
 import { hashNumber, hashText } from "../hash.js";
 import { rendezvous } from "../rules/rendezvous.js";
 import type { Store } from "../store.js";
 import type { NodeRow } from "../tables/records.js";
-import type { Tx } from "../tx.js";
 
 interface Candidate {
   readonly name: string;
@@ -23,18 +23,20 @@ export function sessionCandidates({ nodes }: Store, except: string): Candidate[]
   return (open.length > 0 ? open : up).map(candidate);
 }
 
-/** Nodes that may take over the keys of a file server: those of its group. Its state means something only to its like. */
-export function keyCandidates(tx: Tx, of: NodeRow): Candidate[] {
-  const group = of.r.labels?.["group"] ?? "";
-  return [...tx.store.nodes.values()]
-    .filter(
-      (node) =>
-        node.up &&
-        node !== of &&
-        node.r.foreign === of.r.foreign &&
-        (node.r.labels?.["group"] ?? "") === group &&
-        !node.r.cordoned,
-    )
+/** The label that says which file servers are of one kind. The state under a key means something only to its like. */
+export function groupOf({ labels }: v1.INodeRecord): string {
+  return labels?.["group"] ?? "";
+}
+
+/** Whether a node could serve the keys of `owner`. */
+export function isPeerOf(node: v1.INodeRecord, owner: v1.INodeRecord): boolean {
+  return node.name !== owner.name && node.foreign === owner.foreign && groupOf(node) === groupOf(owner);
+}
+
+/** Nodes that may take over the keys of a file server. */
+export function keyCandidates({ nodes }: Store, of: NodeRow): Candidate[] {
+  return [...nodes.values()]
+    .filter((node) => node.up && isPeerOf(node.r, of.r) && !node.r.cordoned)
     .map(candidate);
 }
 

@@ -14,6 +14,9 @@ export class KeyRow extends Row {
   changedRevision = 0;
   deadlineMs = 0;
   timeoutMs = 0;
+  ownedRevision = 0;
+  sequence = 0;
+  rejected = false;
   scheduledMs = Number.POSITIVE_INFINITY;
   /** Made once: it is needed at every store. */
   readonly #diskKey: Uint8Array;
@@ -46,6 +49,9 @@ export class KeyRow extends Row {
       changedRevision: this.changedRevision,
       deadlineMs: this.deadlineMs,
       timeoutMs: this.timeoutMs,
+      ownedRevision: this.ownedRevision,
+      sequence: this.sequence,
+      rejected: this.rejected,
     };
   }
 
@@ -58,6 +64,9 @@ export class KeyRow extends Row {
     row.changedRevision = record.changedRevision ?? 0;
     row.deadlineMs = record.deadlineMs ?? 0;
     row.timeoutMs = record.timeoutMs ?? 0;
+    row.ownedRevision = record.ownedRevision ?? 0;
+    row.sequence = record.sequence ?? 0;
+    row.rejected = record.rejected ?? false;
     return row;
   }
 }

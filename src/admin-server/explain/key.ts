@@ -1,0 +1,100 @@
+import { PRIVATE_KEYS } from "../../access/views.js";
+import { theKey } from "../../coordinator/key-plan.js";
+import { EventKind, groupOf, isInItem, isPeerOf, type KeyHead, type NodeRecord } from "../../state/index.js";
+import { HoldfastError } from "../../wire/errors.js";
+import { count, num } from "../../wire/format.js";
+import { v1 } from "../../wire/index.js";
+import { quoted } from "../../wire/shell.js";
+import { isOperationStep, operationStep, reply, span, step, stepOf } from "./text.js";
+import type { ExplainWorld, Step } from "./world.js";
+
+type Verdict = { text: string; next: string };
+
+/** Explains who owns a resume key, how it came there, and what it waits for. It never shows the key's state. */
+export function explainKey(world: ExplainWorld, name: string): v1.IExplainReply {
+  const steps = keyChain(world, name);
+  const shown = `Key ${JSON.stringify(name)}`;
+  if (world.state.key(name) === undefined && steps.length > 0)
+    return reply(steps, `${shown} is gone, with its state.`, "holdfast keys");
+  const key = theKey(world.state, name);
+  if (world.showsKeysOf?.(key.owner ?? "") === false) throw HoldfastError.fromDetail(PRIVATE_KEYS);
+  if (steps.length === 0)
+    steps.push(
+      step(
+        num(key.ownedRevision),
+        0,
+        `${key.owner} got the key; this node no longer has the events since then`,
+      ),
+    );
+  for (const { id, begunRevision, owner } of world.state.effectsOfKey(name))
+    steps.push(step(begunRevision, 0, `effect ${id} has an intent but no outcome yet, at ${owner}`));
+  const { text, next } = keyStateOf(world, key);
+  return reply(steps, `${shown}, epoch ${num(key.epoch)}, version ${num(key.version)}: ${text}`, next);
+}
+
+function keyChain({ events }: ExplainWorld, name: string): Step[] {
+  const steps: Step[] = [];
+  for (const event of events) {
+    if (isOperationStep(event) && event.operation?.items?.some(({ key }) => key === name))
+      steps.push(operationStep(event));
+    // A move is told to both servers, and a recall is repeated.
+    else if (event.key?.key === name && steps.at(-1)?.text !== textOf(event))
+      steps.push(stepOf(event, textOf(event)));
+  }
+  return steps;
+}
+
+function textOf({ kind, text, key }: v1.IEvent): string {
+  const hasNewEpoch = kind === EventKind.keyMoved || kind === EventKind.keyClaimed;
+  return `${text ?? ""}${hasNewEpoch ? `, epoch ${num(key?.epoch)}` : ""}`;
+}
+
+function keyStateOf(world: ExplainWorld, key: v1.IResumeKeyRecord): Verdict {
+  const owner = world.state.node(key.owner ?? "") as NodeRecord;
+  if (owner.status !== v1.NodeStatus.NODE_UP || owner.incarnation !== key.ownerIncarnation) {
+    const expires = key.deadlineMs ? `expires in ${span(key.deadlineMs - world.nowMs)}` : "does not expire";
+    return {
+      text: `orphaned, since its owner ${owner.name} has ended. It ${expires}.`,
+      next: `start a server of ${groupText(owner)}`,
+    };
+  }
+  const moving = [...world.state.operations()].find(
+    ({ state, items }) => state === "running" && items.some((item) => isInItem(key as KeyHead, item)),
+  );
+  if (moving !== undefined)
+    return {
+      text: `operation ${moving.id} waits for ${owner.name} to release it.`,
+      next: `holdfast ops wait ${quoted(moving.id)}`,
+    };
+  return {
+    text: `owned by ${owner.name}${owner.grpcAddress && ` at ${owner.grpcAddress}`}, of ${groupText(owner)}.`,
+    next: "no action needed",
+  };
+}
+
+function groupText(node: NodeRecord): string {
+  return groupOf(node) === "" ? "no group" : `the group ${groupOf(node)}`;
+}
+
+/** The same for a foreign file server. */
+export function serverStateOf({ state }: ExplainWorld, node: NodeRecord): Verdict {
+  const { keys } = state.loadOf(node.name);
+  const name = quoted(node.name);
+  const server = `a file server of ${groupText(node)}, with ${count(keys, "key")}`;
+  const why = node.reason ? ` (${node.reason})` : "";
+  if (node.status !== v1.NodeStatus.NODE_UP) {
+    const hasPeer = [...state.nodes()].some(
+      (other) => other.status === v1.NodeStatus.NODE_UP && isPeerOf(other, node),
+    );
+    return {
+      text: `${server}; down${why}.${keys > 0 && !hasPeer ? " No peer is up to take them over." : ""}`,
+      next: `start it again; if it is gone for good: holdfast nodes remove ${name}`,
+    };
+  }
+  if (!node.cordoned)
+    return { text: `${server}; up.`, next: `no action needed; holdfast keys --node ${name}` };
+  return {
+    text: `${server}; up and ${node.draining ? "draining" : "cordoned"}${why}: it inherits no keys.`,
+    next: `holdfast uncordon ${name}`,
+  };
+}

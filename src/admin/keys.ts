@@ -1,0 +1,22 @@
+import type { Decoded } from "../wire/decoded.js";
+import { v1 } from "../wire/index.js";
+
+export type KeyRow = ReturnType<typeof keyRow>;
+
+/** A resume key as `holdfast keys` and the console show it, without its state. */
+export function keyRow(key: Decoded<v1.IResumeKeyRecord>, page: Decoded<v1.IListKeysReply>) {
+  const owner = page.owners.find(({ name }) => name === key.owner);
+  const isOwned = owner?.status === v1.NodeStatus.NODE_UP && owner.incarnation === key.ownerIncarnation;
+  return {
+    key: key.key,
+    owner: key.owner,
+    ownerIncarnation: key.ownerIncarnation,
+    group: owner?.labels?.["group"] ?? "",
+    address: owner?.grpcAddress ?? "",
+    epoch: key.epoch,
+    version: key.version,
+    state: isOwned ? "owned" : "orphaned",
+    expiresInMs: key.deadlineMs === 0 ? null : Math.max(0, key.deadlineMs - page.clusterTimeMs),
+    changedRevision: key.changedRevision,
+  };
+}

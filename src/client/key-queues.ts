@@ -1,0 +1,20 @@
+import { BusyMap } from "../runtime/busy-map.js";
+
+/** A mutex for each resume key: tasks run one at a time, in the order in which they came. */
+export class KeyQueues {
+  /** For each key that is in use: the tasks that wait. */
+  readonly #waiting = new BusyMap<string, (() => void)[]>();
+
+  async run<T>(key: string, task: () => Promise<T>): Promise<T> {
+    const queue = this.#waiting.get(key);
+    if (queue === undefined) this.#waiting.set(key, []);
+    else await new Promise<void>((resolve) => queue.push(resolve));
+    try {
+      return await task();
+    } finally {
+      const next = this.#waiting.get(key)?.shift();
+      if (next === undefined) this.#waiting.delete(key);
+      else next();
+    }
+  }
+}
