@@ -6,7 +6,7 @@ import { folded } from "../wire/folded.js";
 import type { ShareFeatures, Vfs } from "./api.js";
 import { type PosixOptions, PosixVfs } from "./posix-vfs.js";
 import { withSnapshots } from "./previous-versions.js";
-import type { OpenedShare } from "./shares/monitor.js";
+import type { OpenedShare } from "./shares/monitor-env.js";
 import { Snapshots } from "./snapshot-list.js";
 import { snapshotsInside } from "./snapshots.js";
 import { withStreams } from "./streams.js";

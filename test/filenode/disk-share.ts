@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { realRandom } from "../../src/runtime/index.js";
 import type { ShareFeatures } from "../../src/vfs/api.js";
 import { openShare } from "../../src/vfs/open-share.js";
-import type { OpenedShare } from "../../src/vfs/shares/monitor.js";
+import type { OpenedShare } from "../../src/vfs/shares/monitor-env.js";
 import { TestClient, World } from "./world.js";
 
 /** For each test of the enclosing suite: an empty directory, served by two nodes, and a client at each. */

@@ -12,7 +12,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { realRandom } from "../../src/runtime/index.js";
 import { openShare } from "../../src/vfs/open-share.js";
-import type { OpenedShare } from "../../src/vfs/shares/monitor.js";
+import type { OpenedShare } from "../../src/vfs/shares/monitor-env.js";
 import { Snapshots } from "../../src/vfs/snapshot-list.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 

@@ -1,62 +1,17 @@
-import type { Runtime, Timer } from "../../runtime/api.js";
+import type { Timer } from "../../runtime/api.js";
 import { SharedRuns } from "../../runtime/shared-runs.js";
 import { within } from "../../runtime/wait.js";
-import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import { v1 } from "../../wire/index.js";
+import { type Condition, lineOf, shareCondition } from "../../wire/conditions.js";
+import { HoldfastError } from "../../wire/errors.js";
 import type { Vfs, VfsSpace } from "../api.js";
-import { isDisconnected } from "../posix-errors.js";
-import { type GateNode, shareGate, ShareRoot } from "../share-gate.js";
-import type { ThreadBudget } from "../thread-budget.js";
-import type { ShareOwnership } from "./share-ownership.js";
-import { agreeOnFileIds, type FileIdRegister } from "./file-ids.js";
-import { freePart } from "./free-space.js";
-import { type Mount, mayCache, mountAdvice, mountProblem } from "./mounts.js";
-import { renewNodeDirectory } from "./node-directory.js";
-import { checkRoot, type FilePermissions } from "./open-root.js";
+import { type GateNode, shareGate } from "../share-gate.js";
+import { Admission } from "./admission.js";
 import { CoherenceProbe } from "./coherence-probe.js";
-import { type GroupMember, MountGroup, type MountGroups } from "./mount-group.js";
-import { OthersWatch } from "./watch-others.js";
-
-/** A directory that was opened. */
-export interface OpenedShare extends Vfs {
-  place(): Promise<{ readonly directory: string; readonly mountId: string }>;
-  close(): Promise<void>;
-}
-
-/** The dependencies of a share monitor. */
-export interface ShareMonitorEnv {
-  readonly node: string;
-  readonly share: string;
-  readonly path: string;
-  /** The share is in the configuration file. */
-  readonly isInFile?: boolean;
-  readonly runtime: Runtime;
-  /** Opens what is at the path now. */
-  open(): Promise<OpenedShare>;
-  /** The mount with this number; null where it is not known. */
-  mount(id: string): Promise<Mount | null>;
-  /** The nodes of the cluster that may have the share, too. */
-  nodes(): readonly string[];
-  /** Those of them that serve it at present. */
-  serving(): readonly string[];
-  readonly ownership: Pick<ShareOwnership, "check" | "known" | "accepted">;
-  readonly fileIds: FileIdRegister;
-  /** Of all shares of the node. */
-  readonly budget: ThreadBudget;
-  readonly groups: MountGroups;
-  /** The operator accepts that several nodes serve a mount that is not coherent. */
-  readonly acceptIncoherent: boolean;
-  readonly filePermissions?: FilePermissions | undefined;
-  /**
-   * Why what the directory holds forbids serving it; empty if nothing does. Asked each time a directory is
-   * opened for use.
-   */
-  contentRejection?(): Promise<string>;
-  /** The same for what a restore into the directory can change. Asked at each check. */
-  protectionDoubt?(): Promise<string>;
-  /** Brings what the tree stores about itself up to date, once for each directory in use. False: ask again at the next probe. */
-  updateTree?(vfs: Vfs, isStopped: () => boolean): Promise<boolean>;
-}
+import { freePart } from "./free-space.js";
+import type { ShareMonitorEnv } from "./monitor-env.js";
+import { type GroupMember, MountGroup } from "./mount-group.js";
+import { type HeldMount, ShareCheck } from "./share-check.js";
+import { type Probed, ShareProbe } from "./share-probe.js";
 
 /**
  * Probe intervals: while the nodes check each other's mounts; while there is a problem or something
@@ -65,93 +20,74 @@ export interface ShareMonitorEnv {
 const CURIOUS_MS = 250;
 const POLL_MS = 1_000;
 const REST_MS = 3_000;
-const SPACE_EVERY_MS = 5_000;
 const FIRST_PROBE_MS = 2_000;
-/** A first check that takes longer is reported as a problem. */
-const SLOW_CHECK_MS = 10_000;
-const UNCHECKED = `its check has not finished in ${SLOW_CHECK_MS / 1_000} s: is there a quorum, or is the mount hung?`;
-/** How long absent nodes are waited for, before the others agree which directory the share is. */
-const AGREE_ALONE_MS = 10_000;
 
 /**
- * Monitors one share of this node: that its storage is supported, and cache coherent between nodes. A late
- * mount or a remount is picked up automatically.
+ * Monitors one share of this node: that its storage is supported, and cache coherent between nodes. A late mount or a remount is
+ * picked up automatically.
  *
- * A probe has two parts. The check opens the share's path, and decides whether that directory may be served. The upkeep writes the
- * node's own files there, among them those of the coherence probe.
- *
- * A share is idle if it has had no call for `REST_MS`, and another one represents its mount (`MountGroup`). Then it is probed only
- * at its turns. Its directory may be replaced or restored meanwhile, so the next call waits for a check.
+ * The monitor only decides when things happen. `ShareCheck` decides whether the directory may be served, `ShareProbe` does the work
+ * in it, and `Admission` holds clients' calls back while an idle share is checked.
  */
-export class ShareMonitor implements GroupMember {
+export class ShareMonitor implements GroupMember, Probed {
   readonly share: string;
-  /** Unbounded; clients' calls go through `forClients`. */
+  /** This gate is unbounded; clients' calls go through `forClients`. */
   readonly vfs: Vfs;
-  /** For the canary, which must not wait behind clients' calls. */
+  /** The gate of the canary, which must not wait behind clients' calls. */
   readonly forProbes: Vfs;
+  readonly coherence: CoherenceProbe;
+  /** The shares on the same mount. */
+  group = new MountGroup();
   /** Called when another mount takes the place of one that was in use. */
   onRemount: () => void = () => {};
-  /** For the operator, as of the last probe. It does not make the node degraded. */
-  warning: string | null = null;
-  /** Of the root, as of a recent probe. */
-  space: VfsSpace | null = null;
-  private measuredMs = -Infinity;
-  private isServed = false;
-  readonly coherence: CoherenceProbe;
-  private readonly root: ShareRoot;
-  private group = new MountGroup();
-  private isExchanging = false;
+  /**
+   * - probing: a round runs, or the timer will start one.
+   * - resting: the share is idle, and nothing runs until its turn or a call.
+   * - stopped: nothing runs again.
+   */
+  private state: "probing" | "resting" | "stopped" = "probing";
+  private readonly check: ShareCheck;
+  private readonly probe: ShareProbe;
+  private readonly admission: Admission;
   private readonly checks = new SharedRuns();
   private checkedMs = -Infinity;
-  private calledMs = -Infinity;
-  /** The check that calls wait for. If it rejects the share, it stays until another one passes. */
-  private admission: Promise<void> | null = null;
-  private readonly waitingForTurn: (() => void)[] = [];
-  /** No probe runs or is planned. */
-  private isResting = false;
+  private isServed = false;
   private isReopening = false;
-  /** Null where the mount cannot cache. */
-  private others: OthersWatch | null = null;
-  private standing = false;
-  private place = "";
-  private mount: Mount | null = null;
-  private mountId = "";
-  private nodeDirectory = "";
-  /** Shares on one device hang together. */
-  private device: string;
-  private tried = false;
-  /** The place for which `updateTree` is done. */
-  private updated = "";
   private timer: Timer | null = null;
-  private stopped = false;
-  private rejection = UNCHECKED;
-  private told = "";
-  private readonly begunMs: number;
+  /** What the log was last told to be wrong. */
+  private logged = "";
 
   constructor(private readonly env: ShareMonitorEnv) {
-    this.begunMs = env.runtime.clock.monotonicMs();
     this.share = env.share;
-    this.root = new ShareRoot(env.share, () => env.fileIds.fileIds() === v1.FileIds.FILE_IDS_NUMBER);
-    this.device = env.path;
-    this.vfs = shareGate(this.root);
-    this.forProbes = shareGate(this.root, { budget: env.budget, group: () => this.probeGroup });
     this.coherence = new CoherenceProbe(env.node, () =>
       Buffer.from(env.runtime.random.bytes(6)).toString("hex"),
     );
+    this.check = new ShareCheck(env, this.coherence, (mount, former) => this.accepted(mount, former));
+    this.vfs = shareGate(this.check.root);
+    this.forProbes = shareGate(this.check.root, { budget: env.budget, group: () => this.probeGroup });
+    this.probe = new ShareProbe(env, this.check, this);
+    this.admission = new Admission(env, {
+      isRepresentative: () => this.representative === this.share,
+      isStopped: () => this.isStopped,
+      wake: async () => {
+        await this.runCheck();
+        this.takeTurn();
+        return this.check.hasPassed;
+      },
+    });
   }
 
-  /** Resolves after the first probe, or when that takes long: a hung share must not keep a coordinator from its start. */
+  /** Resolves after the first round, or when that takes long: a hung share must not keep a coordinator from its start. */
   async start(): Promise<void> {
-    const first = this.probe().then(() => this.next());
-    await within(this.env.runtime.scheduler, FIRST_PROBE_MS, first);
+    await within(this.env.runtime.scheduler, FIRST_PROBE_MS, this.round());
   }
 
   stop(): void {
-    this.stopped = true;
+    this.state = "stopped";
     this.timer?.cancel();
-    this.endExchanges();
+    this.probe.endExchanges();
     this.group.remove(this);
-    this.releaseWaiting();
+    this.admission.releaseWaiting();
   }
 
   /** Only a share that is served has a canary. A full one takes no probe. `check host` looks for the probes in the shares of the file. */
@@ -160,31 +96,37 @@ export class ShareMonitor implements GroupMember {
     return freePart(this.space) === 0 ? 1 : this.env.isInFile ? 3 : 2;
   }
 
-  get isIdle(): boolean {
-    return this.representative !== this.share && this.nowMs - this.calledMs > REST_MS;
+  get path(): string {
+    return this.env.path;
   }
 
-  /** The share whose probes stand for this one's mount. */
+  get space(): VfsSpace | null {
+    return this.probe.space;
+  }
+
+  get isIdle(): boolean {
+    return this.admission.isIdle;
+  }
+
   get representative(): string {
     return (this.group.representative ?? this).share;
   }
 
-  /** For work that can wait: resolves at an idle share's next turn or call, and at once for any other. */
-  async untilActive(): Promise<void> {
-    if (this.isIdle && !this.stopped) await new Promise<void>((resolve) => this.waitingForTurn.push(resolve));
+  untilActive(): Promise<void> {
+    return this.admission.untilActive();
   }
 
   takeTurn(): void {
-    this.releaseWaiting();
-    if (!this.isResting || this.stopped) return;
-    this.isResting = false;
-    void this.probe().then(() => this.next());
+    this.admission.releaseWaiting();
+    if (this.state !== "resting") return;
+    this.state = "probing";
+    void this.round();
   }
 
   reopen(): void {
     if (this.isReopening) return;
     this.isReopening = true;
-    void this.check().then(() => {
+    void this.runCheck().then(() => {
       this.isReopening = false;
       if (!this.mayRest) this.takeTurn();
     });
@@ -193,163 +135,105 @@ export class ShareMonitor implements GroupMember {
   /** The share as clients' calls reach it. */
   forClients(lease: GateNode["lease"], changes?: GateNode["changes"]): Vfs {
     const { node: name, budget } = this.env;
+    const { root, mount } = this.check;
     this.isServed = true;
-    if (this.standing) this.group.add(this);
-    const admit = () => this.admit();
-    const gate = shareGate(this.root, { budget, group: () => this.device }, { name, lease, changes, admit });
-    return { ...gate, nodeDirectory: () => this.nodeDirectory };
-  }
-
-  get path(): string {
-    return this.env.path;
+    if (mount !== null) this.group.add(this);
+    const { admit } = this.admission;
+    const gate = shareGate(root, { budget, group: () => this.device }, { name, lease, changes, admit });
+    return { ...gate, nodeDirectory: () => this.probe.nodeDirectory };
   }
 
   /** The first check of the share on this mount is in progress, and not overdue. */
   get checking(): boolean {
-    return this.isReopening || (this.rejection === UNCHECKED && this.nowMs - this.begunMs < SLOW_CHECK_MS);
+    return this.isReopening || this.check.isPending;
   }
 
   /** Why this node does not serve the share; empty while it does. */
+  get rejection(): string {
+    return this.check.rejection || this.probe.leftToOthers;
+  }
+
+  /** `checking` and `rejection` in words that name the share. */
   get unserved(): string {
     if (this.checking) return `checking share ${this.share}`;
-    const why = this.rejection || this.leftToOthers();
-    return why === "" ? "" : `share ${this.env.share} (${this.env.path}): ${why}`;
+    const why = this.rejection;
+    return why === "" ? "" : `share ${this.share} (${this.path}): ${why}`;
   }
 
   /** What is wrong with a share that is served all the same. */
+  conditions(): Condition[] {
+    const { share, probe } = this;
+    const { incoherence } = probe;
+    const found: Condition[] = [];
+    if (incoherence !== "" && probe.leftToOthers === "") {
+      const text = this.env.acceptIncoherent
+        ? incoherence
+        : `one node at a time serves it, since ${incoherence}`;
+      found.push(shareCondition("STORAGE_INCOHERENT", share, text));
+    }
+    const separate = this.check.separateNodes;
+    if (separate.length > 0) {
+      const text = `${separate.join(", ")} has it, too, and is not seen in ${this.path}: is it the same storage at all nodes?`;
+      found.push(shareCondition("STORAGE_NOT_SHARED", share, text));
+    }
+    return probe.openRoot === null ? found : [...found, probe.openRoot];
+  }
+
   get doubts(): string[] {
-    const doubts: string[] = [];
-    const tell = (text: string) => doubts.push(`share ${this.env.share}: ${text}`);
-    const incoherence = this.incoherence();
-    if (incoherence !== "" && this.leftToOthers() === "")
-      tell(this.env.acceptIncoherent ? incoherence : `one node at a time serves it, since ${incoherence}`);
-    const apart = this.apart();
-    if (apart.length > 0)
-      tell(
-        `${apart.join(", ")} has it, too, and is not seen in ${this.env.path}: is it the same storage at all nodes?`,
-      );
-    return doubts;
+    return this.conditions()
+      .filter(({ severity }) => severity === "error")
+      .map(lineOf);
   }
 
-  /** Why this mount must not be used together with the others, and what to do; empty when nothing is known against it. */
-  private incoherence(): string {
-    if (this.group.incoherence !== "") return this.group.incoherence;
-    const problem = this.mount === null ? "" : mountProblem(this.mount);
-    if (problem === "") return "";
-    const isAlone = this.mountCoherence.present().length === 0 && this.othersServing().length === 0;
-    return isAlone ? "" : problem;
+  get warning(): string | null {
+    return this.probe.openRoot && lineOf(this.probe.openRoot);
   }
 
-  /** The probe that knows what the other nodes say at present. */
-  private get mountCoherence(): CoherenceProbe {
-    return (this.isExchanging ? this : (this.group.representative ?? this)).coherence;
+  private get isStopped(): boolean {
+    return this.state === "stopped";
   }
 
-  /** What the exchanges in this share have found against the mount. */
-  private finding(): string {
-    const { coherence, mount } = this;
-    const late = [...new Set([...coherence.lateFor(), ...(this.others?.late ?? [])])].sort();
-    if (late.length > 0)
-      return `changes by ${late.join(", ")} become visible late here, so writes can be lost: ${mountAdvice(mount)}`;
-    const peers = coherence.present().length;
-    const others = coherence.otherNumbers();
-    if (others.length > 0 && others.length * 2 > peers)
-      return (
-        `${others.join(", ")} and ${this.env.node} see different inode numbers for one file, so locks do not meet and handles ` +
-        "do not survive a failover: mount it at all nodes in the same way, with numbers of the server's"
-      );
-    return "";
-  }
-
-  /**
-   * A node with an incoherent mount serves only while no other does. It does not begin beside one, and of several that have
-   * begun, the first by name goes on.
-   */
-  private leftToOthers(): string {
-    const { node, acceptIncoherent } = this.env;
-    const incoherence = acceptIncoherent ? "" : this.incoherence();
-    if (incoherence === "") return "";
-    const hasBegun = this.env.serving().includes(node);
-    const others = this.othersServing().filter(
-      (name) => !hasBegun || name < node || !this.mountCoherence.isIncoherent(name),
-    );
-    if (others.length === 0) return "";
-    return `left to ${others.join(", ")}, since ${incoherence} (acceptIncoherent: true serves it all the same)`;
-  }
-
-  private othersServing(): string[] {
-    return this.env
-      .serving()
-      .filter((name) => name !== this.env.node)
-      .sort();
+  /** Shares on one device hang together, so they share its threads. */
+  private get device(): string {
+    return this.check.mount?.device ?? this.path;
   }
 
   private get probeGroup(): string {
     return `${this.device} probes`;
   }
 
-  /** Nodes that serve another directory under the share's name, as long as nothing is committed that tells which is right. */
-  private apart(): string[] {
-    const { ownership, node } = this.env;
-    if (!ownership.known || ownership.accepted !== "" || this.rejection !== "" || !this.waited) return [];
-    const here = [node, ...this.coherence.present()];
-    return this.env.serving().filter((name) => !here.includes(name));
-  }
-
   private get nowMs(): number {
     return this.env.runtime.clock.monotonicMs();
   }
 
-  /** The log says which directory the share is, and which ids its files have. Until then the nodes have to meet in it. */
-  private get isSettled(): boolean {
-    const { ownership, fileIds } = this.env;
-    return ownership.accepted !== "" && fileIds.fileIds() !== v1.FileIds.FILE_IDS_UNSET;
-  }
-
-  /** A mount is tested in this share: this node's, or that of a node with other mounts or an earlier release. */
-  private get testsMount(): boolean {
-    return this.representative === this.share || this.coherence.isAsked;
-  }
-
-  /** The latest check has passed. Without identities no directory is checked twice, so a failure since then does not count. */
-  private get hasPassed(): boolean {
-    return this.rejection === "" && (this.place !== "" || !this.env.ownership.known);
-  }
-
   private get mayRest(): boolean {
-    return this.isIdle && this.place !== "" && this.isSettled && !this.testsMount;
+    return this.isIdle && this.check.place !== "" && this.check.isSettled && !this.probe.testsMount;
   }
 
-  private admit(): Promise<void> | null {
-    const wasIdle = this.isIdle;
-    this.calledMs = this.nowMs;
-    if (wasIdle && !this.stopped) this.admission ??= this.wake();
-    return this.admission;
+  /** Checks the share if that is due, probes it, and plans the next round. */
+  private async round(): Promise<void> {
+    const { check } = this;
+    if (check.place === "" || !check.isSettled || this.nowMs - this.checkedMs >= POLL_MS)
+      await this.runCheck();
+    // Idle shares queue in one lane, so that many of them at a start leave the storage to the clients.
+    if (check.hasPassed)
+      await this.inLane(this.isIdle ? "idle" : `upkeep ${this.share}`, () => this.runProbe());
+    if (check.place !== "" && !this.isStopped) {
+      this.probe.watchOthers();
+      if (this.representative === this.share) this.group.passTurn(this.nowMs);
+    }
+    this.logChange();
+    if (!this.isStopped) this.planRound();
   }
 
-  private async wake(): Promise<void> {
-    await this.check();
-    this.takeTurn();
-    if (this.hasPassed) return;
-    // A share that is withheld gets no further check, and the operations in flight on it have to end.
-    if (this.stopped) this.env.runtime.scheduler.after(POLL_MS, () => (this.admission = null));
-    // No client takes this error as final. Its next attempt is denied, or goes to another node.
-    const message = `share ${this.share} is not served by ${this.env.node}`;
-    throw new HoldfastError(ErrorCode.LEASE_LOST, message, { next: "holdfast status", retryAfterMs: 100 });
-  }
-
-  private releaseWaiting(): void {
-    for (const resolve of this.waitingForTurn.splice(0)) resolve();
-  }
-
-  private next(): void {
-    if (this.stopped) return;
-    const isWell = this.place !== "" && this.told === "" && this.isSettled;
-    const isCurious = this.place !== "" && this.testsMount && this.coherence.curious;
+  private planRound(): void {
+    const isOpen = this.check.place !== "";
+    const isWell = isOpen && this.logged === "" && this.check.isSettled;
+    const isCurious = isOpen && this.probe.testsMount && this.coherence.curious;
     const probeOrRest = () => {
-      this.isResting = this.mayRest;
-      if (this.isResting) this.endExchanges();
-      else void this.probe().then(() => this.next());
+      if (!this.mayRest) return void this.round();
+      this.state = "resting";
+      this.probe.endExchanges();
     };
     this.timer = this.env.runtime.scheduler.after(
       isCurious ? CURIOUS_MS : isWell ? REST_MS : POLL_MS,
@@ -358,194 +242,80 @@ export class ShareMonitor implements GroupMember {
     );
   }
 
-  private async probe(): Promise<void> {
-    if (this.place === "" || !this.isSettled || this.nowMs - this.checkedMs >= POLL_MS) await this.check();
-    // Idle shares queue in one lane, so that many of them at a start leave the storage to the clients.
-    if (this.hasPassed) await this.inLane(this.isIdle ? "idle" : `upkeep ${this.share}`, () => this.keepUp());
-    if (this.place !== "" && !this.stopped) {
-      if (this.testsMount) void this.others?.watch(this.coherence.lives()).then(() => this.reportFinding());
-      if (this.representative === this.share) this.group.passTurn(this.nowMs);
-    }
-    this.tell();
-  }
-
-  private check(): Promise<void> {
+  private runCheck(): Promise<void> {
+    const { check, probe } = this;
     return this.checks.run("", async () => {
       await this.inLane(`check ${this.share}`, async () => {
-        this.rejection = await this.examine();
-        if (this.rejection !== "") this.place = "";
-        // Before the first call: an upload has to end in the directory in which it began.
-        else if (this.nodeDirectory === "" && !this.isIdle) await this.renewNodeDirectory();
+        await check.run();
+        // The node's directory has to exist before the first call: an upload ends in the directory in which it began.
+        if (check.rejection === "" && probe.nodeDirectory === "" && !this.isIdle)
+          await probe.renewNodeDirectory();
       });
       this.checkedMs = this.nowMs;
-      if (this.hasPassed) this.admission = null;
+      if (check.hasPassed) this.admission.open();
     });
   }
 
-  private async keepUp(): Promise<void> {
-    if (this.stopped || !this.hasPassed) return;
+  private async runProbe(): Promise<void> {
+    const { check, probe } = this;
+    if (this.isStopped || !check.hasPassed) return;
     // Many new shares agree on their identities sooner if the rest waits.
-    if (this.isSettled || !this.isIdle) {
-      await this.measureSpace();
-      await this.renewNodeDirectory();
+    if (check.isSettled || !this.isIdle) {
+      const { rank } = this;
+      await probe.measureSpace();
+      if (this.rank !== rank && !this.isStopped) this.group.add(this);
+      await probe.renewNodeDirectory();
     }
-    await this.meetOthers();
-    const kind = this.env.filePermissions;
-    const root = kind && (await this.vfs.stat("", { bare: true }));
-    this.warning = kind && root ? await checkRoot(this.share, this.path, kind, root.mode) : null;
-    if (this.updated !== this.place && (await this.env.updateTree?.(this.vfs, () => this.stopped)))
-      this.updated = this.place;
+    await probe.meetOthers();
+    await probe.inspectTree(() => this.isStopped);
   }
 
-  private async renewNodeDirectory(): Promise<void> {
-    const { node, runtime } = this.env;
-    this.nodeDirectory = await renewNodeDirectory(this.vfs, this.mount, node, runtime.clock.wallMs());
-  }
-
-  private async meetOthers(): Promise<void> {
-    const { coherence, vfs } = this;
-    const [nodes, incoherent] = [this.env.nodes(), this.incoherence() !== ""];
-    if (this.isSettled && !this.testsMount) {
-      this.endExchanges();
-      return coherence.listen(vfs, nodes);
-    }
-    this.isExchanging = true;
-    if (this.testsMount) await coherence.exchange(vfs, nodes, incoherent, this.representative === this.share);
-    else await coherence.greet(vfs, nodes, incoherent);
-    this.reportFinding();
-  }
-
-  private async measureSpace(): Promise<void> {
-    if (this.nowMs - this.measuredMs < SPACE_EVERY_MS) return;
-    this.measuredMs = this.nowMs;
-    const { rank } = this;
-    this.space = await this.vfs.space().catch(() => this.space);
-    if (this.rank !== rank && !this.stopped) this.group.add(this);
-  }
-
-  private endExchanges(): void {
-    if (!this.isExchanging) return;
-    this.isExchanging = false;
-    this.coherence.pause();
-    this.reportFinding();
-  }
-
-  private reportFinding(): void {
-    this.group.report(this.share, this.finding());
-  }
-
-  /** Runs a part of a probe. Its calls follow each other, so it takes one thread. */
+  /** Runs a check or a probe. Its calls follow each other, so it takes one thread. */
   private async inLane(lane: string, part: () => Promise<void>): Promise<void> {
     const thread = this.env.budget.acquire({ group: this.probeGroup, lane, laneMax: 1 });
     await thread.turn;
     try {
       await part();
     } catch (thrown) {
-      // The canary checks whether storage in use responds. The next probe reopens it: the open root may be
-      // stale.
-      const { code, message } = HoldfastError.from(thrown);
-      if (this.rejection !== "") this.rejection = message;
-      if (code !== ErrorCode.DISK_FULL) this.place = "";
-      this.env.runtime.log.debug({ share: this.env.share, error: message }, "a probe of a share failed");
+      const error = HoldfastError.from(thrown);
+      this.check.failed(error);
+      this.env.runtime.log.debug({ share: this.share, error: error.message }, "a probe of a share failed");
     } finally {
       thread.release();
     }
   }
 
-  /** Why the directory at the path is not served; empty if it is, and then operations go to it. */
-  private async examine(): Promise<string> {
-    if (this.standing && !this.env.ownership.known) return "";
-    const found = await this.env.open().catch((thrown: unknown) => HoldfastError.from(thrown));
-    if (found instanceof HoldfastError) {
-      if (!isDisconnected(found)) return `${found.message}; is the storage mounted?`;
-      throw new HoldfastError(found.code, `the mount has failed (${found.message}): mount it again`);
-    }
-    let kept = false;
-    try {
-      const { directory, mountId } = await found.place();
-      const place = `${directory} ${mountId}`;
-      const held = place === this.place;
-      // The nodes that are present were seen in the directory that is held; that says nothing of another one.
-      const agreed = held && this.agreed();
-      // Before anything is written: it may be another cluster's.
-      const stranger = await this.env.ownership.check(found, { held, agreed });
-      if (stranger !== "") return stranger;
-      const doubt = (await this.env.protectionDoubt?.()) ?? "";
-      if (doubt !== "") return doubt;
-      // A node that serves and has not been met may be told birth times, and have an open with one in flight.
-      const metAll = this.othersServing().every((name) => this.coherence.present().includes(name));
-      const others = agreed && (metAll || this.waited) ? this.coherence.othersSeeBirths() : undefined;
-      const unlike = await agreeOnFileIds(found, this.env.fileIds, others);
-      if (unlike !== "") return unlike;
-      if (held && this.tried) return "";
-      const content = held ? "" : ((await this.env.contentRejection?.()) ?? "");
-      if (content !== "") return content;
-      const [device = ""] = directory.split(":");
-      const fitness = await this.env.groups.of(device, mountId).tryShare(found, this.env.node);
-      this.tried = fitness !== "full";
-      if (fitness !== "full" && !fitness.fit) return fitness.why;
-      if (held) return "";
-      this.place = place;
-      this.mount = await this.env.mount(mountId);
-      this.root.replace(found);
-      this.device = device;
-      const isRemount = this.standing && mountId !== this.mountId;
-      this.mountId = mountId;
-      if (isRemount || !this.standing)
-        this.others =
-          this.mount && mayCache(this.mount)
-            ? new OthersWatch(this.forProbes, this.env.runtime.scheduler)
-            : null;
-      this.moveTo(this.env.groups.of(device, mountId));
-      if (isRemount) {
-        this.coherence.remounted();
-        this.onRemount();
-      } else this.coherence.begin();
-      this.standing = true;
-      kept = true;
-      return "";
-    } finally {
-      if (!kept) await found.close();
-    }
+  /** The check has accepted another directory. */
+  private accepted(mount: HeldMount, former: HeldMount | null): void {
+    const isRemount = former !== null && former.id !== mount.id;
+    if (isRemount || former === null) this.probe.onNewMount();
+    this.moveTo(this.env.groups.of(mount.device, mount.id));
+    if (!isRemount) return this.coherence.begin();
+    this.coherence.remounted();
+    this.onRemount();
   }
 
   private moveTo(group: MountGroup): void {
-    if (group === this.group || this.stopped) return;
+    if (group === this.group || this.isStopped) return;
     const former = this.group;
     this.group = group;
     former.remove(this);
-    // Before the node registers again: each share that moved later would cost it another incarnation.
+    // The others move before the node registers again: each share that moved later would cost it another incarnation.
     former.reopenAll();
     group.add(this);
   }
 
-  /** True when a majority of the nodes see this very directory. */
-  private agreed(): boolean {
-    const here = [this.env.node, ...this.coherence.present()];
-    const most = (names: readonly string[]) =>
-      here.filter((name) => names.includes(name)).length * 2 > names.length;
-    if (most(this.env.nodes())) return true;
-    return this.waited && most(this.env.serving());
-  }
-
-  private get waited(): boolean {
-    return this.nowMs - this.begunMs >= AGREE_ALONE_MS;
-  }
-
-  private tell(): void {
+  private logChange(): void {
     if (this.isReopening) return;
-    const present = [this.unserved, ...this.doubts].filter((text) => text !== "").join("; ");
-    if (present === this.told) return;
-    this.told = present;
+    const { share, path, unserved } = this;
+    const errors = this.conditions().filter(({ severity }) => severity === "error");
+    const present = [unserved, ...errors.map(({ text }) => text)].filter(Boolean).join("; ");
+    if (present === this.logged) return;
+    this.logged = present;
     const { log } = this.env.runtime;
-    const share = this.env.share;
-    if (this.unserved !== "")
-      log.error(
-        { share, path: this.env.path, why: this.rejection || this.leftToOthers() },
-        "the share is not served",
-      );
+    if (unserved !== "") log.error({ share, path, why: this.rejection }, "the share is not served");
     else if (present !== "")
       log.warn({ share, why: present }, "the share is served, but its storage is in doubt");
-    else log.info({ share, mount: this.mount }, "the share is served");
+    else log.info({ share, mount: this.check.mount?.entry ?? null }, "the share is served");
   }
 }

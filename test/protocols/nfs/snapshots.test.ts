@@ -5,7 +5,7 @@ import { encodeNtacl } from "../../../src/acl/ntacl.js";
 import { localSid } from "../../../src/auth/identity.js";
 import { realRandom } from "../../../src/runtime/index.js";
 import { openShare } from "../../../src/vfs/open-share.js";
-import type { OpenedShare } from "../../../src/vfs/shares/monitor.js";
+import type { OpenedShare } from "../../../src/vfs/shares/monitor-env.js";
 import { access } from "../../../src/wire/access.js";
 import { useDiskShare } from "../../filenode/disk-share.js";
 import { NfsTalker } from "./client.js";
