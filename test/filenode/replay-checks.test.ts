@@ -2,6 +2,8 @@ import assert from "node:assert/strict";
 import { ErrorCode } from "../../src/wire/errors.js";
 import type { v1 } from "../../src/wire/index.js";
 import { earlyWorld } from "./early-world.js";
+import { PosixClient } from "./posix-client.js";
+import { guidOf, quiet, TestClient, World } from "./world.js";
 
 const share = "demo";
 const content = Buffer.from("new");
@@ -65,4 +67,94 @@ describe("a request with the replay flag", () => {
       await w.alice.must(asked, { replay: true, request });
     }
   });
+});
+
+describe("a replay of a call by path", () => {
+  const PATHS = ["absent", "file", "empty", "full", "absent/below", "file/below"];
+  const CALLS: Record<string, (path: string) => v1.IFileRequest> = {
+    remove: (path) => ({ remove: { share, path } }),
+    rmdir: (path) => ({ remove: { share, path, directory: true } }),
+    "remove a tree": (path) => ({ remove: { share, path, directory: true, tree: true } }),
+    mkdir: (path) => ({ makeDirectory: { share, path } }),
+    "rename from": (path) => ({ rename: { share, path, targetPath: "target" } }),
+    "rename onto a directory from": (path) => ({ rename: { share, path, targetPath: "full", replace: true } }),
+    "rename to": (targetPath) => ({ rename: { share, path: "full/inside", targetPath } }),
+    link: (path) => ({ link: { share, path, targetPath: "target" } }),
+    symlink: (path) => ({ symlink: { share, path, target: "anywhere" } }),
+    mknod: (path) => ({ mknod: { share, path } }),
+  };
+
+  async function stage(isPosix: boolean) {
+    const world = new World();
+    world.init();
+    const node = await world.start("n1");
+    for (const path of ["empty", "full"]) await node.vfs.makeDirectory(path);
+    for (const path of ["file", "full/inside"]) await (await node.vfs.create(path)).close();
+    const client = await (isPosix ? new PosixClient(1) : TestClient.make(1)).open(node);
+    const ask = async (asked: v1.IFileRequest, replay: boolean, request = client.requestId()) =>
+      ErrorCode[(await client.ask(asked, { replay, request })).error?.code ?? 0];
+    return { vfs: node.vfs, client, ask };
+  }
+
+  for (const [name, call] of Object.entries(CALLS))
+    it(`gets the response of a first attempt, if that never arrived: ${name}`, async () => {
+      for (const isPosix of [false, true])
+        for (const path of PATHS) {
+          const first = await (await stage(isPosix)).ask(call(path), false);
+          assert.equal(await (await stage(isPosix)).ask(call(path), true), first, `${path}, POSIX: ${isPosix}`);
+        }
+    });
+
+  it("is told that the name is missing, and not its path, if the directory goes while it is checked", async () => {
+    const world = new World();
+    world.init();
+    const other = await world.start("n2");
+    let isArmed = false;
+    const faults = (operation: string) => (operation === "list" ? other.vfs.removeDirectory("d") : undefined);
+    await other.vfs.makeDirectory("d");
+    const client = await TestClient.make(1).open(await world.start("n1", { faults: (operation) => (isArmed ? faults(operation) : undefined) }));
+    isArmed = true;
+    await client.refused(ErrorCode.OBJECT_NAME_NOT_FOUND, { remove: { share, path: "d", directory: true } });
+  });
+
+  it("gets its stored response, whatever has become of the name and its directory", async () => {
+    const { vfs, client, ask } = await stage(false);
+    const [rmdir, remove] = [client.requestId(0), client.requestId(1)];
+    const both = async (replay: boolean) => [
+      await ask({ remove: { share, path: "empty", directory: true } }, replay, rmdir),
+      await ask({ remove: { share, path: "full/inside" } }, replay, remove),
+    ];
+    const first = await both(false);
+    assert.deepEqual(first, [ErrorCode[0], ErrorCode[0]]);
+    await vfs.rename("full", "empty");
+    await vfs.rename("file", "empty/new");
+    assert.deepEqual(await both(true), first);
+    assert.notEqual(await vfs.stat("empty/new"), null);
+  });
+});
+
+describe("a client that has lost the response to a lock", () => {
+  for (const way of ["resolve", "replay"] as const)
+    it(`learns of the grant by ${way} only once a write to the range has ended`, async () => {
+      const world = new World();
+      world.init();
+      let endWrite = () => {};
+      const held = new Promise<void>((resolve) => (endWrite = resolve));
+      const node = await world.start("n1", { faults: (operation) => (operation === "write" ? held : undefined) });
+      const [writer, locker] = [await TestClient.make(1).open(node), await TestClient.make(2).open(node)];
+      const written = await writer.openFile("f");
+      const { handle = null } = await locker.openFile("f", { createGuid: guidOf("other") });
+      const write = writer.write(written, 0, "late");
+      await quiet();
+      const request = locker.requestId();
+      const lock = { handle, elements: [{ length: 100, exclusive: true, failImmediately: true }] };
+      void locker.ask({ lock }, { request });
+      await quiet();
+      const asked = way === "resolve" ? locker.must({ resolve: { request } }) : locker.must({ lock }, { request, replay: true });
+      assert.equal(await Promise.race([asked, quiet()]), undefined);
+      endWrite();
+      await write;
+      const response = await asked;
+      assert.equal((response.resolve?.response ?? response).lock?.held?.length, 1);
+    });
 });

@@ -13,6 +13,7 @@ import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, handleOf, needPosix, onHandle, type Reply } from "./call.js";
 import { type EffectRequest, effectCall, throughHandle } from "./effect.js";
 import { closeOrphans, inWayOfName } from "./orphans.js";
+import { firstAttemptOf, recordedIfRejected } from "./outcome.js";
 import { labelsOfNew } from "./posix-change.js";
 import { stagedFiles } from "./staged-files.js";
 import { MAKES_DIRECTORY, needPuts, stagedId } from "./put.js";
@@ -52,7 +53,7 @@ async function renameByPath(
 ): Promise<Reply> {
   let renamedFileId = "";
   const reply = await byPath(core, call, request, DELETES, async ({ vfs, share, path, stat, parentStat }) => {
-    const source = existing(call, path, stat);
+    const source = await existing(core, call, path, stat);
     renamedFileId = source === null || source.directory ? "" : source.fileId;
     const target = await newName({
       vfs,
@@ -104,7 +105,7 @@ function linkByPath(core: NodeCore, call: Call, request: v1.ILinkRequest): Promi
     request,
     { use: "write", access: core.aclMode(request.share ?? "") === "modes" ? 0 : access.writeData },
     async ({ vfs, share, path, stat }) => {
-      const { fileId = "", directory = false } = existing(call, path, stat) ?? {};
+      const { fileId = "", directory = false } = (await existing(core, call, path, stat)) ?? {};
       if (directory)
         throw new HoldfastError(ErrorCode.FILE_IS_A_DIRECTORY, `${path}: a directory has one name only`);
       const target = await newName({ vfs, share, path, fileId, directory, special: isSpecial(stat) });
@@ -250,7 +251,7 @@ async function posixTargetOf(
 export function removeCall(core: NodeCore, call: Call, request: v1.IRemoveRequest): Promise<Reply> {
   return byPath(core, call, request, DELETES, async (resolved) => {
     const { share, path, stat } = resolved;
-    const there = existing(call, path, stat);
+    const there = await existing(core, call, path, stat);
     if (there !== null) await checkMayGo(resolved, there, request.directory ?? false);
     return {
       kind: v1.EffectKind.EFFECT_DELETE,
@@ -271,7 +272,10 @@ function checkMayGo(
   directory: boolean,
 ): Promise<void> {
   return checkRemovable({ vfs, share, path, permissions }, stat, directory).catch((error: unknown) => {
-    if (permissions === null || HoldfastError.from(error).code !== ErrorCode.DIRECTORY_NOT_EMPTY) throw error;
+    const { code } = HoldfastError.from(error);
+    // Another client has removed the directory since its stat.
+    if (code === ErrorCode.OBJECT_PATH_NOT_FOUND) throw noSuchName(path);
+    if (permissions === null || code !== ErrorCode.DIRECTORY_NOT_EMPTY) throw error;
     throw new HoldfastError(ErrorCode.DIRECTORY_NOT_EMPTY, `${path}: the directory is not empty`);
   });
 }
@@ -337,12 +341,22 @@ export async function makeDirectoryCall(
   });
 }
 
-// A replay finds the result of its first run: nothing to delete, or a directory that exists. Only the state
-// can tell it from a call that lost a race, so with the replay flag everything goes to the state.
-export function existing(call: Call, path: string, stat: VfsStat | null): VfsStat | null {
-  if (stat === null && !call.replay)
-    throw new HoldfastError(ErrorCode.OBJECT_NAME_NOT_FOUND, `${path}: no such file or directory`);
+/**
+ * The file that a call removes or renames. Null: it is gone, but the first attempt of this replay is in the log and may have taken
+ * it, so the state responds.
+ */
+export async function existing(
+  core: NodeCore,
+  call: Call,
+  path: string,
+  stat: VfsStat | null,
+): Promise<VfsStat | null> {
+  if (stat === null && !(await firstAttemptOf(core, call))?.known) throw noSuchName(path);
   return stat;
+}
+
+function noSuchName(path: string): HoldfastError {
+  return new HoldfastError(ErrorCode.OBJECT_NAME_NOT_FOUND, `${path}: no such file or directory`);
 }
 
 /** Runs an effect on a path, which is resolved again for each try. */
@@ -354,7 +368,7 @@ export async function byPath(
   prepare: (resolved: Resolved) => Promise<EffectRequest>,
 ): Promise<Reply> {
   core.admit(call.session);
-  const reply = await effectCall(core, call, async (seenRevision) => {
+  const attempt = () => effectCall(core, call, async (seenRevision) => {
     const resolved = await resolve(core, call, request, wanted);
     return {
       vfs: resolved.vfs,
@@ -367,6 +381,7 @@ export async function byPath(
       seenRevision,
     };
   });
+  const reply = await recordedIfRejected(core, call, attempt);
   core.admitReply(call.session);
   return reply;
 }

@@ -7,6 +7,7 @@ import { effectReply } from "../effects/outcome.js";
 import type { OwnedSession } from "../sessions/sessions.js";
 import type { Call, Reply } from "./call.js";
 import { openReply } from "./open-reply.js";
+import { LeaseBit } from "../../wire/lease-state.js";
 
 /** Reports the state of a mutating call whose response was lost: never seen, in flight, or its response. */
 export async function resolveCall(core: NodeCore, call: Call, request: v1.IResolveRequest): Promise<Reply> {
@@ -29,20 +30,40 @@ export async function resolveCall(core: NodeCore, call: Call, request: v1.IResol
   // Reset by a transient rejection: it was not done, and may be retried.
   if (!slot.result?.length) return { resolve: { known: false } };
   const result = v1.CommandResult.decode(slot.result);
+  await grantHolds(core, call.session, result);
+  core.admitReply(call.session);
   return { resolve: { known: true, response: responseOf(result) } };
 }
 
-/** What the node's own checks say to a name that is taken, or to a file that may not be replaced. */
+/** Waits for the I/O at this node that the grant's own response waits for (lock.ts, open.ts). */
+async function grantHolds(core: NodeCore, session: OwnedSession, { lock, open }: v1.ICommandResult): Promise<void> {
+  // The result of a lock does not name its handle.
+  if (lock) for (const file of new Set([...session.handles.values()].map(({ openFile }) => openFile))) await file.settled();
+  if (open?.lease?.state && !(open.lease.state & LeaseBit.write))
+    await core.files.find(open.handle?.share ?? "", open.handle?.fileId ?? "")?.presentWritesEnded();
+}
+
+/** What is known of the first attempt of a replay. Null: the call is no replay, or has no request id. */
+export async function firstAttemptOf(core: NodeCore, call: Call): Promise<v1.IResolveReply | null> {
+  if (!call.replay || !call.request?.sequence) return null;
+  return (await resolveCall(core, call, { request: call.request })).resolve ?? null;
+}
+
+/** What the node's own checks say to names that a first attempt has changed, or that other clients have changed since. */
 const OWN_RESULT_CAUSES: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.ACCESS_DENIED,
+  ErrorCode.CANNOT_DELETE,
+  ErrorCode.DIRECTORY_NOT_EMPTY,
   ErrorCode.FILE_IS_A_DIRECTORY,
+  ErrorCode.NOT_A_DIRECTORY,
   ErrorCode.OBJECT_NAME_COLLISION,
+  ErrorCode.OBJECT_PATH_NOT_FOUND,
   ErrorCode.PRECONDITION_FAILED,
   ErrorCode.STALE_FILE_ID,
 ]);
 
 /**
- * A replay skips no check, since its first attempt may never have arrived. But a put, rename or link that did may be rejected for
+ * A replay skips no check, since its first attempt may never have arrived. But a call that did arrive may be rejected for
  * its own result: then it gets the recorded response.
  */
 export async function recordedIfRejected(
@@ -54,8 +75,8 @@ export async function recordedIfRejected(
     return await work();
   } catch (error) {
     const mayBeOwn = error instanceof HoldfastError && OWN_RESULT_CAUSES.has(error.code);
-    if (!mayBeOwn || !call.replay || call.request === null) throw error;
-    const { underWay, response } = (await resolveCall(core, call, { request: call.request })).resolve ?? {};
+    if (!mayBeOwn) throw error;
+    const { underWay, response } = (await firstAttemptOf(core, call)) ?? {};
     if (underWay)
       throw new HoldfastError(ErrorCode.NOT_READY, "the first attempt is still in flight", {
         retryAfterMs: 20,

@@ -90,7 +90,9 @@ export async function reconnected(
   const open = result.open ?? {};
   const record = open.handle;
   if (!record) throw new HoldfastError(ErrorCode.INTERNAL, "the state reconnected a handle without a record");
-  const { vfs, share } = takenHandle(core, session, record);
+  const { vfs, share, openFile } = takenHandle(core, session, record);
+  // The response lists its locks, of which the client may not have heard yet.
+  if (record.locks?.length) await openFile.settled();
   const lookup = () => statGranted(core, record, vfs);
   const stat = await (hasMoved ? core.afterTakeover(share, lookup) : lookup());
   core.admitReply(session);

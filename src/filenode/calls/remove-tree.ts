@@ -29,7 +29,7 @@ export async function removeTreeCall(core: NodeCore, call: Call, request: v1.IRe
   const directories = new Map<string, string>();
   const reply = await byPath(core, call, request, DELETES, async (resolved) => {
     const { vfs, share, path, stat } = resolved;
-    const there = existing(call, path, stat);
+    const there = await existing(core, call, path, stat);
     if (there !== null) {
       await checkRemovable(resolved, there, true, true);
       const below: string[] = [];
