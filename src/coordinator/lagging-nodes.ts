@@ -7,6 +7,7 @@ const LAG_TIMEOUT_MS = 2_000;
 const CAUSES: Record<NonNullable<Lag["fault"]>, string> = {
   link: "it has no working link to the leader",
   disk: "its log disk is too slow to follow the log",
+  pace: "it falls further and further behind the log",
 };
 
 export interface LaggingNodesHost {
@@ -19,7 +20,7 @@ export interface LaggingNodesHost {
 /**
  * At the leader: revokes the lease of a node that cannot follow the log. Its heartbeats may still reach a majority, but
  * its own clients wait for entries that it never applies, and those of other nodes for its part in their locks. A node
- * that lags with working links and a working disk is busy or receives a snapshot, and a failover would only add load.
+ * keeps its lease while it catches up, receives a snapshot, or is busy like the leader: a failover would only add load.
  */
 export class LaggingNodes {
   private isProposing = false;

@@ -71,7 +71,7 @@ export function nodeState(view: NodeView): v1.INodeState {
     commit: raft.commit,
     applied: raft.applied,
     lastIndex: raft.lastIndex,
-    lagEntries: Math.max(0, raft.commit - raft.applied),
+    lagEntries: replica.health().lagEntries,
     fsyncP99Ms: status.fsyncP99Ms,
     loopP99Ms,
     snapshotIndex: status.snapshotIndex,

@@ -55,6 +55,9 @@ import { limits } from "../wire/limits.js";
 import { NOTABLE_KINDS } from "../wire/notable-events.js";
 import { services } from "../wire/services.js";
 
+/** The log file shares its disk with the Raft log. */
+const LOG_ROTATE_BYTES = 64 * 1024 * 1024;
+
 /** A node that was started. */
 export interface RunningNode {
   readonly log: Log;
@@ -107,7 +110,8 @@ export async function startNode(
   prepareDataDirectory(config.data);
   const log = openLog({
     level: config.logLevel,
-    target: config.logTo === "stdout" ? 1 : { file: join(config.data, "log") },
+    target:
+      config.logTo === "stdout" ? 1 : { file: join(config.data, "log"), rotateAtBytes: LOG_ROTATE_BYTES },
     base: { node: config.name, cluster: config.cluster.id, pid: process.pid },
     bytesMax: config.options.logBufferBytesMax,
   });

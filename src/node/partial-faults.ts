@@ -25,7 +25,12 @@ export function linkProblems(replica: Observed, node: string): string[] {
 export function faultWarnings(replica: Observed, node: string): string[] {
   const { slowDiskMs, lags } = replica.health();
   const warnings = lags.filter(isNotable).map(({ name, forMs, fault }) => {
-    const cause = fault === "disk" ? "its log disk is slow or hangs" : "it is busy, or receives a snapshot";
+    const cause =
+      fault === "disk"
+        ? "its log disk is slow or hangs"
+        : fault === "pace"
+          ? "its link or its host is too slow"
+          : "it is busy, or receives a snapshot";
     return `${name} lags ${duration(forMs)} behind the log: ${cause}`;
   });
   if (slowDiskMs > 0)

@@ -121,7 +121,7 @@ export function metricsText(
       raft_is_leader: raft.role === "leader" ? 1 : 0,
       raft_commit_index: raft.commit,
       raft_applied_index: raft.applied,
-      raft_lag_entries: Math.max(0, raft.commit - raft.applied),
+      raft_lag_entries: replica.health().lagEntries,
       proposals_pending: status.pendingProposals,
       sessions: counts.sessions,
       handles: counts.handles,

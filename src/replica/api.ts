@@ -100,13 +100,15 @@ export interface MemberHealth {
   /** Its disk is too slow for it to follow the log, and that of another member is not. */
   readonly hasStalledDisk: boolean;
   readonly lags: readonly Lag[];
+  /** Entries that are committed, as far as it has heard from any member, and not applied here. */
+  readonly lagEntries: number;
 }
 
 /** A member that has not applied what the leader had applied `forMs` ago, or cannot say so. */
 export interface Lag {
   readonly name: string;
   readonly forMs: number;
-  /** Null: its link and its disk work. */
-  readonly fault: "link" | "disk" | null;
+  /** "pace": it falls further behind for another reason. Null: it catches up, receives a snapshot, or all members are busy. */
+  readonly fault: "link" | "disk" | "pace" | null;
   readonly faultForMs: number;
 }

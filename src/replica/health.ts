@@ -10,6 +10,7 @@ import {
   DISK_STALL_MS,
   hasStalledDisk,
   isIsolated,
+  lagEntriesOf,
   lagsOf,
   SLOW_DISK_MS,
 } from "./peer-reports.js";
@@ -46,6 +47,7 @@ export function healthOf(member: Member): MemberHealth {
     slowDiskMs: diskMs >= SLOW_DISK_MS ? diskMs : 0,
     hasStalledDisk: hasStalledDisk(member),
     lags: lagsOf(member),
+    lagEntries: lagEntriesOf(member),
   };
 }
 

@@ -157,6 +157,14 @@ export class Reports {
   dueMs = -Infinity;
   /** For how many rounds in a row another member would have been the better leader. */
   outrankedRounds = 0;
+  /** What this member had applied in each of the latest rounds that had a leader. */
+  readonly appliedByRound: Index[] = [];
+  /** For how many rounds in a row it has been a ready leader. */
+  ledRounds = 0;
+  /** For how many rounds in a row all living peers have kept up. */
+  calmRounds = 0;
+  /** The term in which it last gave leadership to a member with more links; zero once that is known to have helped. */
+  movedInTerm = 0;
 }
 
 /** One peer. Each count is of the rounds of reports, in a row, in which its condition held. */
@@ -173,6 +181,11 @@ export class PeerHealth {
   lagRounds = 0;
   /** It lagged, and its link or its disk was at fault. */
   faultRounds = 0;
+  /** By how many rounds it is behind this member. Every member counts this and the next two, so they outlast a change of leader. */
+  delayRounds = 0;
+  /** It was behind, and by no less than `firstDelayRounds`. */
+  behindRounds = 0;
+  firstDelayRounds = 0;
 }
 
 /** What members said at their handshakes. */

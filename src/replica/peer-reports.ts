@@ -25,6 +25,12 @@ const SLOW_DISK_FACTOR = 4;
 export const DISK_STALL_MS = 1_000;
 /** Under load the stalls of an event loop come in bursts, so only a long time without one means something. */
 const CALM_MS = 60_000;
+/** A report is up to a round old, so a peer is behind only from this delay on. */
+const BEHIND_ROUNDS = 2;
+/** A delay that has grown by so much is no jitter. */
+const GROWTH_ROUNDS = 8;
+/** The longest delay that is measured. */
+const DELAY_ROUNDS_MAX = 240;
 
 export function heardFrom({ reports }: Member, from: RaftId): void {
   const peer = reports.peers.get(from);
@@ -46,6 +52,9 @@ export function exchangeReports(member: Member, nowMs: number): boolean {
   reports.peers = new Map(ids.map((id) => [id, reports.peers.get(id) ?? new PeerHealth()]));
   for (const peer of reports.peers.values()) peer.silentRounds++;
   for (const [id, peer] of reports.peers) countRound(member, id, peer);
+  reports.ledRounds = member.role.ready ? reports.ledRounds + 1 : 0;
+  // Without a leader no member can catch up.
+  if (member.role.leaderId !== 0) countDelays(member);
   const report = ownReport(member);
   for (const id of ids) if (member.connected.has(id)) transport.send(id, { report });
   transport.flush();
@@ -64,13 +73,46 @@ function countRound(member: Member, id: RaftId, peer: PeerHealth): void {
   peer.faultRounds = peer.lagRounds > 0 && faultOf(member, peer) !== null ? peer.faultRounds + 1 : 0;
 }
 
+function countDelays({ reports, position, raft }: Member): void {
+  const { appliedByRound, peers } = reports;
+  if (appliedByRound.push(position.index) > DELAY_ROUNDS_MAX) appliedByRound.shift();
+  for (const [id, peer] of peers) {
+    // The last report of a silent peer says nothing of the present.
+    if (!isHeard(peer)) continue;
+    peer.delayRounds = appliedByRound.filter((index) => index > (peer.report.applied ?? Infinity)).length;
+    const isBehind =
+      peer.delayRounds >= Math.max(BEHIND_ROUNDS, peer.firstDelayRounds) &&
+      !raft.status().progress.some((each) => each.id === id && each.state === "snapshot");
+    peer.behindRounds = isBehind ? peer.behindRounds + 1 : 0;
+    if (peer.behindRounds <= 1) peer.firstDelayRounds = peer.delayRounds;
+  }
+  const isCalm = [...peers.values()].every((peer) =>
+    isHeard(peer) ? peer.delayRounds < BEHIND_ROUNDS : peer.cutOffRounds === 0,
+  );
+  reports.calmRounds = isCalm ? reports.calmRounds + 1 : 0;
+}
+
+/** A new leader first gives the peer time to catch up from it. Where load stalls both, a failover would only add to that. */
+function fallsBehind(member: Member, peer: PeerHealth): boolean {
+  return (
+    isHeard(peer) &&
+    peer.delayRounds >= peer.firstDelayRounds + GROWTH_ROUNDS &&
+    member.reports.ledRounds > LASTING_ROUNDS &&
+    !(peer.report.stalls && hasStalled(member))
+  );
+}
+
+function hasStalled({ clock, fitness }: Member): boolean {
+  return clock.monotonicMs() - fitness.lastStallMs < CALM_MS;
+}
+
 export function ownReport(member: Member): v1.IPeerReport {
   const peers = [...member.reports.peers];
   return {
     hears: peers.filter(([, peer]) => isHeard(peer)).map(([id]) => id),
     links: peers.filter(([, peer]) => isLinked(member, peer)).length,
     applied: member.position.index,
-    stalls: member.clock.monotonicMs() - member.fitness.lastStallMs < CALM_MS,
+    stalls: hasStalled(member),
     diskMs: Math.round(Math.max(member.fitness.disk.ms, hungMs(member))),
   };
 }
@@ -110,13 +152,22 @@ function faultOf(member: Member, peer: PeerHealth): Lag["fault"] {
 export function lagsOf(member: Member): Lag[] {
   if (!member.role.ready) return [];
   return [...member.reports.peers]
-    .filter(([, { lagRounds }]) => lagRounds > 0)
-    .map(([id, peer]) => ({
-      name: nameOf(member, id),
-      forMs: peer.lagRounds * ROUND_MS,
-      fault: faultOf(member, peer),
-      faultForMs: peer.faultRounds * ROUND_MS,
-    }));
+    .filter(([, peer]) => peer.lagRounds > 0 || fallsBehind(member, peer))
+    .map(([id, peer]) => {
+      const falls = fallsBehind(member, peer);
+      return {
+        name: nameOf(member, id),
+        forMs: Math.max(peer.lagRounds, falls ? peer.delayRounds : 0) * ROUND_MS,
+        fault: faultOf(member, peer) ?? (falls ? "pace" : null),
+        faultForMs: Math.max(peer.faultRounds, falls ? peer.behindRounds : 0) * ROUND_MS,
+      };
+    });
+}
+
+/** A member learns of a commit only with its entry, so its own commit index does not show how far behind it is. */
+export function lagEntriesOf(member: Member): number {
+  const { commit, applied } = member.raft.status();
+  return Math.max(commit, applied, ...heardReports(member).map((report) => report.applied ?? 0)) - applied;
 }
 
 /** The names of the members that others hear, and this one does not. */

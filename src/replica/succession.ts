@@ -10,6 +10,8 @@ import { isSlowDisk, LASTING_ROUNDS, ownReport } from "./peer-reports.js";
 
 /** A transfer that fails has held up all proposals for an election timeout, so the next one waits so many rounds more. */
 const RETRY_ROUNDS = 3;
+/** A move has helped once all members have kept up for so many rounds. */
+const HELPED_ROUNDS = 8;
 
 /** The living voter that ranks highest, and among equals has most of the log; zero for none. */
 export function bestSuccessor(member: Member): RaftId {
@@ -35,11 +37,16 @@ export function advantageOf(member: Member, id: RaftId): number {
 /** Called once in each round of reports. Returns why this member should give its leadership away now, or null. */
 export function successionReason(member: Member): string | null {
   const { reports, role } = member;
+  if (reports.calmRounds >= HELPED_ROUNDS) reports.movedInTerm = 0;
   const successor = role.isLeader ? bestSuccessor(member) : 0;
   reports.outrankedRounds = advantageOf(member, successor) > 0 ? reports.outrankedRounds + 1 : 0;
   if (reports.outrankedRounds <= LASTING_ROUNDS) return null;
   reports.outrankedRounds = -RETRY_ROUNDS;
   const diskMs = ownReport(member).diskMs ?? 0;
   if (isSlowDisk(member, diskMs)) return `a write to the log takes ${diskMs} ms`;
+  // A link that drops large packets fails only at the leader, so each leader would find that another member has more links.
+  const { term } = member.raft.status();
+  if (reports.movedInTerm !== 0 && reports.movedInTerm !== term) return null;
+  reports.movedInTerm = term;
   return `${nameOf(member, successor)} reaches more members`;
 }

@@ -1,15 +1,25 @@
 import { close, constants, fstatSync, open, openSync, write, writeSync } from "node:fs";
+import { rename, stat } from "node:fs/promises";
 import { Socket } from "node:net";
 import { promisify } from "node:util";
 
 /** Where lines go: 1 (stdout), 2 (stderr), or a file that is appended to. */
-export type LogTarget = 1 | 2 | { readonly file: string; readonly mode?: number };
+export type LogTarget = 1 | 2 | LogFile;
+
+interface LogFile {
+  readonly file: string;
+  readonly mode?: number;
+  /** At this size it is renamed to FILE.old, which replaces the former one. */
+  readonly rotateAtBytes?: number;
+}
 
 /** As a file in the configuration. It is not opened by that name, which fails for a socket and for another user's pipe. */
 export const STDOUT = "/dev/stdout";
 
 const NEWLINE = 0x0a;
 const RETRY_MS = 50;
+/** How often the size of a file is checked while it grows to its limit. */
+const SIZE_CHECKS = 64;
 /** An unread pipe must not hold up an exit for longer. */
 const FLUSH_WITHIN_MS = 200;
 
@@ -39,6 +49,8 @@ export class LogSink {
   /** The last write ended inside a line. */
   #midLine = false;
   #idle: (() => void)[] = [];
+  /** Written since the size of the file was last checked. */
+  #uncheckedBytes: number;
 
   /** @param bytesMax most bytes that wait for a reader; lines beyond are dropped. */
   constructor(target: LogTarget, bytesMax = 1024 * 1024, onDropped: (lines: number) => void = () => {}) {
@@ -46,6 +58,7 @@ export class LogSink {
     const { fd, owns } = openTarget(target);
     this.#fd = fd;
     this.#file = typeof target === "object" ? target : null;
+    this.#uncheckedBytes = fstatSync(fd).size < (this.#file?.rotateAtBytes ?? Infinity) ? 0 : Infinity;
     this.#ownsFd = owns;
     this.#bytesMax = bytesMax;
     this.#socket = !owns && fstatSync(fd).isSocket() ? new Socket({ fd, readable: false }) : null;
@@ -124,6 +137,22 @@ export class LogSink {
     }
   }
 
+  /** The file's own size counts, because logrotate may have moved or truncated it. Lines wait meanwhile. */
+  async #rotateIfLarge({ file, rotateAtBytes = Infinity }: LogFile): Promise<void> {
+    this.#uncheckedBytes = 0;
+    this.#reopening += 1;
+    try {
+      if ((await stat(file)).size < rotateAtBytes) return;
+      await rename(file, `${file}.old`);
+      await this.reopenLater();
+    } catch {
+      // The lines go on into the file that is open.
+    } finally {
+      this.#reopening -= 1;
+      this.#pump();
+    }
+  }
+
   #continueIn(fd: number): void {
     if (this.#writing && this.#formerFd === null) this.#formerFd = this.#fd;
     else closeLater(this.#fd);
@@ -139,6 +168,9 @@ export class LogSink {
 
   #pump(): void {
     if (this.#writing || this.#reopening > 0 || this.#waiting.length === 0 || this.#closed) return;
+    const limit = this.#file?.rotateAtBytes;
+    if (this.#file && limit && this.#uncheckedBytes >= limit / SIZE_CHECKS)
+      return void this.#rotateIfLarge(this.#file);
     this.#writing = true;
     const bytes = this.#waiting.length === 1 ? (this.#waiting[0] as Buffer) : this.#merge();
     write(this.#fd, bytes, 0, bytes.length, null, (error, written) => {
@@ -164,6 +196,7 @@ export class LogSink {
     const first = this.#waiting[0];
     if (first === undefined) return;
     this.#waitingBytes -= bytes;
+    this.#uncheckedBytes += bytes;
     if (bytes > 0) this.#midLine = first[bytes - 1] !== NEWLINE;
     if (bytes >= first.length) this.#waiting.shift();
     else this.#waiting[0] = first.subarray(bytes);

@@ -77,7 +77,9 @@ describe("a replay of a call by path", () => {
     "remove a tree": (path) => ({ remove: { share, path, directory: true, tree: true } }),
     mkdir: (path) => ({ makeDirectory: { share, path } }),
     "rename from": (path) => ({ rename: { share, path, targetPath: "target" } }),
-    "rename onto a directory from": (path) => ({ rename: { share, path, targetPath: "full", replace: true } }),
+    "rename onto a directory from": (path) => ({
+      rename: { share, path, targetPath: "full", replace: true },
+    }),
     "rename to": (targetPath) => ({ rename: { share, path: "full/inside", targetPath } }),
     link: (path) => ({ link: { share, path, targetPath: "target" } }),
     symlink: (path) => ({ symlink: { share, path, target: "anywhere" } }),
@@ -101,7 +103,11 @@ describe("a replay of a call by path", () => {
       for (const isPosix of [false, true])
         for (const path of PATHS) {
           const first = await (await stage(isPosix)).ask(call(path), false);
-          assert.equal(await (await stage(isPosix)).ask(call(path), true), first, `${path}, POSIX: ${isPosix}`);
+          assert.equal(
+            await (await stage(isPosix)).ask(call(path), true),
+            first,
+            `${path}, POSIX: ${isPosix}`,
+          );
         }
     });
 
@@ -112,7 +118,9 @@ describe("a replay of a call by path", () => {
     let isArmed = false;
     const faults = (operation: string) => (operation === "list" ? other.vfs.removeDirectory("d") : undefined);
     await other.vfs.makeDirectory("d");
-    const client = await TestClient.make(1).open(await world.start("n1", { faults: (operation) => (isArmed ? faults(operation) : undefined) }));
+    const client = await TestClient.make(1).open(
+      await world.start("n1", { faults: (operation) => (isArmed ? faults(operation) : undefined) }),
+    );
     isArmed = true;
     await client.refused(ErrorCode.OBJECT_NAME_NOT_FOUND, { remove: { share, path: "d", directory: true } });
   });
@@ -140,7 +148,9 @@ describe("a client that has lost the response to a lock", () => {
       world.init();
       let endWrite = () => {};
       const held = new Promise<void>((resolve) => (endWrite = resolve));
-      const node = await world.start("n1", { faults: (operation) => (operation === "write" ? held : undefined) });
+      const node = await world.start("n1", {
+        faults: (operation) => (operation === "write" ? held : undefined),
+      });
       const [writer, locker] = [await TestClient.make(1).open(node), await TestClient.make(2).open(node)];
       const written = await writer.openFile("f");
       const { handle = null } = await locker.openFile("f", { createGuid: guidOf("other") });
@@ -150,7 +160,10 @@ describe("a client that has lost the response to a lock", () => {
       const lock = { handle, elements: [{ length: 100, exclusive: true, failImmediately: true }] };
       void locker.ask({ lock }, { request });
       await quiet();
-      const asked = way === "resolve" ? locker.must({ resolve: { request } }) : locker.must({ lock }, { request, replay: true });
+      const asked =
+        way === "resolve"
+          ? locker.must({ resolve: { request } })
+          : locker.must({ lock }, { request, replay: true });
       assert.equal(await Promise.race([asked, quiet()]), undefined);
       endWrite();
       await write;

@@ -368,19 +368,20 @@ export async function byPath(
   prepare: (resolved: Resolved) => Promise<EffectRequest>,
 ): Promise<Reply> {
   core.admit(call.session);
-  const attempt = () => effectCall(core, call, async (seenRevision) => {
-    const resolved = await resolve(core, call, request, wanted);
-    return {
-      vfs: resolved.vfs,
-      ...(request.ignoreCase ? { asked: { path: resolved.asked } } : {}),
-      ...(await prepare(resolved)),
-      labels: wanted.creates
-        ? await labelsFor(core, call, resolved, wanted.creates === "directory", request)
-        : null,
-      parentKey: request.parentLeaseKey ?? null,
-      seenRevision,
-    };
-  });
+  const attempt = () =>
+    effectCall(core, call, async (seenRevision) => {
+      const resolved = await resolve(core, call, request, wanted);
+      return {
+        vfs: resolved.vfs,
+        ...(request.ignoreCase ? { asked: { path: resolved.asked } } : {}),
+        ...(await prepare(resolved)),
+        labels: wanted.creates
+          ? await labelsFor(core, call, resolved, wanted.creates === "directory", request)
+          : null,
+        parentKey: request.parentLeaseKey ?? null,
+        seenRevision,
+      };
+    });
   const reply = await recordedIfRejected(core, call, attempt);
   core.admitReply(call.session);
   return reply;

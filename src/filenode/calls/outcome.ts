@@ -36,9 +36,15 @@ export async function resolveCall(core: NodeCore, call: Call, request: v1.IResol
 }
 
 /** Waits for the I/O at this node that the grant's own response waits for (lock.ts, open.ts). */
-async function grantHolds(core: NodeCore, session: OwnedSession, { lock, open }: v1.ICommandResult): Promise<void> {
+async function grantHolds(
+  core: NodeCore,
+  session: OwnedSession,
+  { lock, open }: v1.ICommandResult,
+): Promise<void> {
   // The result of a lock does not name its handle.
-  if (lock) for (const file of new Set([...session.handles.values()].map(({ openFile }) => openFile))) await file.settled();
+  if (lock)
+    for (const file of new Set([...session.handles.values()].map(({ openFile }) => openFile)))
+      await file.settled();
   if (open?.lease?.state && !(open.lease.state & LeaseBit.write))
     await core.files.find(open.handle?.share ?? "", open.handle?.fileId ?? "")?.presentWritesEnded();
 }

@@ -1,0 +1,143 @@
+import assert from "node:assert/strict";
+import { LaggingNodes } from "../../src/coordinator/lagging-nodes.js";
+import { createStateMachine } from "../../src/state/index.js";
+import { v1 } from "../../src/wire/index.js";
+import { limits } from "../../src/wire/limits.js";
+import { TestCluster } from "./cluster.js";
+
+const STEP_MS = 100;
+const ENTRY_BYTES = 4_000;
+
+/** Three members with a file node each, whose leader watches for lag. The log grows by 40 kB a second. */
+class LoadedCluster {
+  readonly leaders: number[] = [];
+  readonly firstTerm: number;
+  private readonly watches;
+
+  private constructor(
+    readonly cluster: TestCluster,
+    readonly ill: number,
+  ) {
+    this.firstTerm = cluster.leader?.leader().term ?? 0;
+    this.watches = cluster.running.map(
+      (replica) => new LaggingNodes({ replica, leaseMs: limits.leaseMsDefault, mayRevoke: () => true }),
+    );
+  }
+
+  static async start(): Promise<LoadedCluster> {
+    const cluster = await TestCluster.of(3, 1, {}, createStateMachine);
+    const leader = await cluster.ready();
+    for (const name of ["n1", "n2", "n3"])
+      await cluster.world.settled(leader.propose({ registerNode: { node: { name, incarnation: 1 } } }));
+    const loaded = new LoadedCluster(cluster, cluster.follower().raftId);
+    await loaded.work(2_000);
+    return loaded;
+  }
+
+  /** Ends early once a lease is revoked. */
+  async work(ms: number): Promise<void> {
+    for (let passed = 0; passed < ms && this.revoked.length === 0; passed += STEP_MS) {
+      const { leader, world } = this.cluster;
+      if (leader !== undefined && leader.raftId !== this.leaders.at(-1)) this.leaders.push(leader.raftId);
+      void leader?.propose({ storeKey: { key: "load", state: Buffer.alloc(ENTRY_BYTES) } });
+      for (const watch of this.watches) watch.tick();
+      await world.pass(STEP_MS);
+    }
+  }
+
+  get revoked(): string[] {
+    return [...(this.cluster.leader?.state.nodes() ?? [])]
+      .filter((node) => node.revokedFor)
+      .map(({ name }) => name);
+  }
+
+  /** Frames to the ill member queue on each link, and take `delayMs` besides. */
+  throttle(bytesPerSecond: number, delayMs = 0): void {
+    const { network, world } = this.cluster;
+    const busyUntilMs = new Map<number, number>();
+    const usualMs = network.latencyMs;
+    network.copies = (from, to, frame) => {
+      network.latencyMs = usualMs;
+      if (to !== this.ill) return 1;
+      const nowMs = world.clock.monotonicMs();
+      const endMs = Math.max(nowMs, busyUntilMs.get(from) ?? 0) + (1_000 * sizeOf(frame)) / bytesPerSecond;
+      busyUntilMs.set(from, endMs);
+      network.latencyMs = endMs - nowMs + delayMs + usualMs;
+      return 1;
+    };
+  }
+
+  /** As with a wrong MTU: a large frame holds up its connection, which is made again after a second without one. */
+  dropLargeFrames(): void {
+    const { network, world } = this.cluster;
+    const stuckUntilMs = new Map<number, number>();
+    network.copies = (from, to, frame) => {
+      if (to !== this.ill) return 1;
+      const nowMs = world.clock.monotonicMs();
+      if (sizeOf(frame) > 1_400) stuckUntilMs.set(from, nowMs + 1_000);
+      return nowMs < (stuckUntilMs.get(from) ?? 0) ? 0 : 1;
+    };
+  }
+}
+
+const sizeOf = (frame: v1.IPeerFrame) => v1.PeerFrame.encode(frame).finish().length;
+
+describe("a member that cannot follow the log", () => {
+  const WITHIN_MS = limits.leaseMsDefault + 4_000;
+
+  for (const bytesPerSecond of [10_000, 25_000])
+    it(`loses its lease behind a link of ${bytesPerSecond} bytes a second, and shows its lag`, async () => {
+      const loaded = await LoadedCluster.start();
+      loaded.throttle(bytesPerSecond);
+      await loaded.work(WITHIN_MS + (bytesPerSecond > 10_000 ? 1_000 : 0));
+      assert.deepEqual(loaded.revoked, [`n${loaded.ill}`]);
+      const ill = loaded.cluster.replica(loaded.ill);
+      const behind = (loaded.cluster.leader?.appliedIndex ?? 0) - ill.appliedIndex;
+      const { lagEntries } = ill.health();
+      assert.ok(
+        behind > 15 && lagEntries <= behind && lagEntries >= behind - 5,
+        `${lagEntries} of ${behind}`,
+      );
+    });
+
+  it("loses it in the same time although the leader changes", async () => {
+    const loaded = await LoadedCluster.start();
+    const { cluster } = loaded;
+    const other = cluster.running.find(
+      ({ raftId }) => raftId !== loaded.ill && raftId !== cluster.leader?.raftId,
+    );
+    loaded.throttle(10_000);
+    await loaded.work(3_000);
+    await cluster.world.settled(cluster.leader!.transferLeadership(other!.raftId));
+    await loaded.work(WITHIN_MS - 3_000);
+    assert.deepEqual(loaded.revoked, [`n${loaded.ill}`]);
+  });
+
+  it("loses it if large packets do not reach it, and leadership moves at most twice", async () => {
+    const loaded = await LoadedCluster.start();
+    loaded.dropLargeFrames();
+    await loaded.work(WITHIN_MS);
+    assert.deepEqual(loaded.revoked, [`n${loaded.ill}`]);
+    await loaded.cluster.world.pass(20_000);
+    assert.ok((loaded.cluster.leader?.leader().term ?? Infinity) <= loaded.firstTerm + 2);
+  });
+
+  it("keeps it while its delay does not grow", async () => {
+    const loaded = await LoadedCluster.start();
+    loaded.throttle(Infinity, 900);
+    await loaded.work(20_000);
+    assert.deepEqual(loaded.revoked, []);
+  });
+
+  it("keeps it if leadership can move around its broken link, also a second and a third time", async () => {
+    const loaded = await LoadedCluster.start();
+    const { cluster } = loaded;
+    for (let i = 0; i < 3; i++) {
+      cluster.network.cut(cluster.leader?.raftId ?? 0, loaded.ill, true);
+      await loaded.work(8_000);
+      cluster.network.heal();
+      await loaded.work(4_000);
+    }
+    assert.deepEqual([loaded.revoked, loaded.leaders.length], [[], 4]);
+  });
+});
