@@ -68,7 +68,7 @@ export async function keepProperties(
       descriptor: Buffer.from(seen?.descriptor ?? []).toString("base64"),
     };
   }
-  await server.properties.write(place, directory, { ...kept, setOn });
+  await files.changing(() => server.properties.write(place, directory, { ...kept, setOn }));
 }
 
 /** Gives a copy the properties of its source, as far as the user may read the one and write the other. */

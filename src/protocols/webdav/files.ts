@@ -6,7 +6,7 @@ import { access } from "../../wire/access.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
-import type { CallOptions } from "../caller.js";
+import type { CallOptions, Cancellation } from "../caller.js";
 import { DavError, givenUp, isDenied, NoResponse, NOTHING_THERE, TRANSIENT, Unavailable } from "./errors.js";
 import { childOf, isAscii, nameOf, parentOf, type Place } from "./places.js";
 import type { Client, DavSession, Sessions } from "./sessions.js";
@@ -17,6 +17,7 @@ export type Info = v1.IFileInfo;
 /** How long a request waits for a response. */
 export const RETRY_TIMEOUT_MS = 10_000;
 export const PAUSE_MS = 50;
+export const NO_PROGRESS = "the request has made no progress";
 
 export const EVERYBODY = { read: true, write: true, delete: true };
 const ACCESS = {
@@ -50,6 +51,10 @@ export class Files {
   /** Since when nothing has been answered; null: something has. */
   private waitingMs: number | null = null;
   private mustStay = false;
+  private isGivenUp = false;
+  private readonly changes = new Set<Cancellation & { cancelled: boolean }>();
+  /** One of its changes has no outcome, and may still happen. */
+  isInDoubt = false;
   /** Present if there is an audit log. */
   readonly trail: Trail | undefined;
 
@@ -68,6 +73,33 @@ export class Files {
   /** No other node can serve this request, so it gets a session even at a cordoned one. */
   stayHere(): void {
     this.mustStay = true;
+  }
+
+  /** The request begins no further change, and those that wait are cancelled. False: one is in flight, and may still happen. */
+  giveUp(): boolean {
+    this.isGivenUp = true;
+    for (const change of this.changes) {
+      change.cancelled = true;
+      change.onCancel?.();
+    }
+    return this.changes.size === 0;
+  }
+
+  /** Runs what other clients would notice, unless the request was given up. */
+  async changing<T>(run: (cancellation: Cancellation) => Promise<T>): Promise<T> {
+    if (this.isGivenUp) throw new Unavailable(NO_PROGRESS);
+    const cancellation = { cancelled: false, onCancel: null };
+    this.changes.add(cancellation);
+    try {
+      return await run(cancellation);
+    } catch (error) {
+      if (!(error instanceof HoldfastError)) throw error;
+      if (cancellation.cancelled && error.code === ErrorCode.CANCELLED) throw new Unavailable(NO_PROGRESS);
+      this.isInDoubt ||= TRANSIENT.has(error.code) && error.code !== ErrorCode.FILE_NOT_AVAILABLE;
+      throw error;
+    } finally {
+      this.changes.delete(cancellation);
+    }
   }
 
   /** Null: nothing is there. */
@@ -186,10 +218,11 @@ export class Files {
   /** Runs a call that must happen once; `at`: in the session that has the handle. */
   async change(body: v1.IFileRequest, at?: DavSession, options: CallOptions = {}): Promise<v1.IFileResponse> {
     const session = at ?? (await this.session());
+    const send = (cancellation?: Cancellation) =>
+      session.caller.call(body, { once: true, trail: this.trail, cancellation, ...options });
     try {
-      return await this.whenAvailable(() =>
-        session.caller.call(body, { once: true, trail: this.trail, ...options }),
-      );
+      // A request that was given up still closes what it has opened.
+      return await this.whenAvailable(() => (body.close ? send() : this.changing(send)));
     } catch (thrown) {
       if (thrown instanceof NoResponse) throw thrown;
       const error = HoldfastError.from(thrown);
@@ -271,7 +304,11 @@ export class Files {
       stat: async () => (await call({ stat: { handle } })).stat?.info ?? {},
       read: async (offset, length) =>
         (await call({ read: { handle, offset, length } })).read?.data ?? new Uint8Array(0),
-      write: async (offset, data) => void (await call({ write: { handle, offset, data } })),
+      write: async (offset, data) => {
+        const send = (cancellation: Cancellation) =>
+          session.caller.call({ write: { handle, offset, data } }, { cancellation });
+        await this.whenAvailable(() => this.changing(send));
+      },
       setModified: async (ms) => {
         const time = ms < 0 ? { basic: { modified: { beforeEpochMs: -ms } } } : { modifiedMs: ms };
         await this.change({ setInfo: { handle, ...time } }, session);

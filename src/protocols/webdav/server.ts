@@ -27,7 +27,7 @@ import type { ClusterView, VirtualIpSessions } from "./cluster-view.js";
 import { allowOrigins } from "./cors.js";
 import { DavError, givenUp, NoResponse, TRANSIENT, statusOf, Unavailable } from "./errors.js";
 import { errorXml, Exchange, type Server, XML_HEAD, XML_TYPE } from "./exchange.js";
-import { Files } from "./files.js";
+import { Files, NO_PROGRESS } from "./files.js";
 import { withHolder } from "./holders.js";
 import { LockKeeper } from "./lock-keeper.js";
 import { lock, unlock } from "./lock-requests.js";
@@ -82,6 +82,8 @@ const READ_ON_MS = 2_000;
 const TARGET_LOOK_MS = 100;
 /** A ticket of 48,000 bytes, the most that Windows sends, in Base64, beside the usual 16 KiB. */
 const HEADER_BYTES_WITH_TICKET = 80 * 1024;
+/** How long a request that was given up waits to learn that its change is cancelled. */
+const CANCEL_MS = 2_000;
 const RETRY_AFTER_SECONDS = 5;
 /** Finder takes 503 for "the file is gone", but sends a request again whose connection was closed. */
 const FINDER = /^WebDAVFS\//;
@@ -138,6 +140,7 @@ class WebDav {
   private running = 0;
   private quiet = (): void => {};
   private draining = false;
+  private readonly filesOf = new WeakMap<ServerResponse, Files>();
   private readonly abandoned = new WeakSet<Socket>();
 
   constructor(private readonly parts: DavParts) {
@@ -249,13 +252,15 @@ class WebDav {
     }
   }
 
-  /** A call into storage that hangs never returns, so its client is answered from here. */
+  /** A call into storage that hangs never returns, so its client is answered from here: with 503 only if nothing can change any more. */
   private fellSilent(socket: Socket): void {
     const response = this.pending.get(socket);
     if (response === undefined || response.headersSent) return void socket.destroy();
     if (SILENT.test(response.req.method ?? "") && response.req.complete) return;
     response.setHeader("connection", "close");
-    this.reject(socket, response.req, response, new Unavailable("the request has made no progress"), null);
+    if (this.filesOf.get(response)?.giveUp() ?? true)
+      this.reject(socket, response.req, response, new Unavailable(NO_PROGRESS), null);
+    else this.parts.runtime.scheduler.after(CANCEL_MS, () => socket.destroy());
   }
 
   private async serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
@@ -292,6 +297,10 @@ class WebDav {
         () => this.abandoned.has(socket),
         () => !view.takesSessions() && view.addressOf() !== undefined,
       );
+      this.filesOf.set(response, files);
+      // Its client may write the file again, here or elsewhere. Work on a tree is not left half done.
+      if (!SILENT.test(method)) response.once("close", () => files.giveUp());
+      if (response.headersSent) files.giveUp();
       exchange = new Exchange(this.server, request, response, user, urls, files);
       checkIngress(exchange, this.parts.node);
       authorize(exchange, this.parts.node.rightOf(this.parts.node.identityOf(user), urls.place.share));
@@ -338,7 +347,7 @@ class WebDav {
   }
 
   /** A dead host sends no reset, so only the cluster can tell that no response will come. */
-  private async forward({ request, response, urls }: Exchange, address: string): Promise<void> {
+  private async forward({ request, response, urls, files }: Exchange, address: string): Promise<void> {
     const { view, runtime } = this.server;
     const { certificate } = this.parts;
     const down = new AbortController();
@@ -351,13 +360,14 @@ class WebDav {
       secret: this.parts.forwarding?.secret ?? "-",
       untilLeaseHeld: () => untilLeaseHeld(this.parts, socket),
     };
-    await forward(
-      request,
-      response,
-      { address, certificate, signal: down.signal },
-      from,
-      urls.origin,
-    ).finally(stop);
+    const target = { address, certificate, signal: down.signal };
+    await files
+      .changing((cancellation) => {
+        // The other node gives the request up when its connection ends.
+        cancellation.onCancel = () => down.abort();
+        return forward(request, response, target, from, urls.origin);
+      })
+      .finally(stop);
   }
 
   /** `socket` is passed because Node.js sets `request.socket` to null when a pipeline destroys the request. */
@@ -370,7 +380,7 @@ class WebDav {
   ): void {
     const { log } = this.parts.runtime;
     const error = rejectionOf(thrown, request, this.server.view);
-    if (response.headersSent || socket.destroyed || error === null) {
+    if (response.headersSent || socket.destroyed || error === null || this.filesOf.get(response)?.isInDoubt) {
       log.info(
         { method: request.method, url: request.url, why: String(thrown) },
         "a WebDAV request has no response",

@@ -1,11 +1,14 @@
 import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { request } from "node:http";
 import { connect } from "node:net";
 import { join } from "node:path";
 import type { Vfs } from "../../../src/vfs/api.js";
 import { fileError } from "../../../src/vfs/posix-errors.js";
+import { access } from "../../../src/wire/access.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
+import { v1 } from "../../../src/wire/index.js";
 import { withRealms } from "../../filenode/realms.js";
 import { until } from "../../until.js";
 import { type Response, type Ask, ask, hrefsIn, LOCK_BODY } from "./ask.js";
@@ -211,6 +214,77 @@ describe("WebDAV when the storage refuses, fails or hangs", () => {
     } finally {
       release();
     }
+  });
+
+  describe("a request that is given up changes nothing later", () => {
+    const content = () => readFileSync(join(world.share, "box", "a"), "utf8");
+    const parked = () => [...world.coordinator.state.pending()].length;
+    const ended = () =>
+      until("the request has ended", 10_000, () => world.audited.some(({ action }) => action !== "read"));
+
+    function gate() {
+      let resolve = (): void => {};
+      return { promise: new Promise<void>((open) => (resolve = open)), resolve };
+    }
+
+    /** Another client caches the file, and does not respond to the break. Resolves with the function that closes it. */
+    async function cacheElsewhere(): Promise<() => Promise<unknown>> {
+      const channel = node.node.connect({ principal: "user:ben", address: "" }, () => {});
+      await channel.call({ attach: { open: { clientGuid: randomBytes(16), protocolVersion: 1 } } });
+      const { open } = await channel.call({
+        open: {
+          share: "demo",
+          path: "box/a",
+          desiredAccess: access.readData,
+          shareMode: { read: true, write: true, delete: true },
+          disposition: v1.Disposition.OPEN,
+          lease: { key: randomBytes(16), state: 7, version: 2 },
+        },
+      });
+      assert.equal(open?.lease?.state, 7);
+      return () => channel.call({ close: { handle: open?.handle ?? null } });
+    }
+
+    it("if it waits for another client", async () => {
+      await start({ silenceMs: 500 });
+      const close = await cacheElsewhere();
+      assertUnavailable(await to("PUT", "box/a", { body: "new" }));
+      assert.equal(parked(), 0);
+      await close();
+      await ended();
+      assert.equal(content(), "old");
+    });
+
+    it("if its client has gone", async () => {
+      await start();
+      const close = await cacheElsewhere();
+      const sent = request(`${node.url}/demo/box/a`, { method: "PUT", auth: `anna:${PASSWORD}` });
+      sent.on("error", () => {}).end("new");
+      await until("it waits", 10_000, () => parked() > 0);
+      sent.destroy();
+      await until("it is cancelled", 10_000, () => parked() === 0);
+      await close();
+      await ended();
+      assert.equal(content(), "old");
+    });
+
+    it("if it waits for the storage before its change", async () => {
+      await start({ silenceMs: 500 });
+      const hung = gate();
+      fault = () => hung.promise;
+      assertUnavailable(await to("PUT", "box/a", { body: "new" }).finally(hung.resolve));
+      await ended();
+      assert.equal(content(), "old");
+    });
+
+    it("or else gets no response", async () => {
+      await start({ silenceMs: 500 });
+      const hung = gate();
+      fault = () => ([...world.coordinator.state.effects()].length > 0 ? hung.promise : undefined);
+      const put = hurried(to("PUT", "box/a", { body: "new" })).finally(hung.resolve);
+      await assert.rejects(put, { code: "ECONNRESET" });
+      await ended();
+    });
   });
 
   it("cuts off request headers that trickle", async () => {
