@@ -45,18 +45,19 @@ describe("holdfast up, for the user demo", function () {
 
   /** A machine that stalls for longer than a lease ends what these clients have open: then, and only then, once more. */
   function undisturbed(attempt: () => Promise<void>): () => Promise<void> {
-    const nodes = NODES.map((node) => ({
-      name: `n${node + 1}`,
-      http: `127.0.0.1:${base + Offset.HTTP + node}`,
-    }));
-    const endpoints = NODES.map((node) => `127.0.0.1:${base + node}`);
+    const nodes = () =>
+      NODES.map((node) => ({
+        name: `n${node + 1}`,
+        http: `127.0.0.1:${base + Offset.HTTP + node}`,
+      }));
     const standing = async () => {
+      const endpoints = NODES.map((node) => `127.0.0.1:${base + node}`);
       const listed = await until("the nodes are listed", 60_000, () =>
         askAny({ endpoints, timeoutMs: 5_000 }, "ListNodes", {}),
       );
       return JSON.stringify(listed.nodes?.map(({ incarnation, status }) => [incarnation, status]));
     };
-    return () => stalls.undisturbed({ standing, metrics: () => stalls.metricsOf(nodes) }, attempt);
+    return () => stalls.undisturbed({ standing, metrics: () => stalls.metricsOf(nodes()) }, attempt);
   }
 
   it(
