@@ -199,6 +199,31 @@ describe("import files --modes", function () {
     assert.deepEqual(onStorage(), imported);
   });
 
+  it("reads an undo file the same after an editor has saved it", () => {
+    sh("setfacl -m u:2003:r home/team/plan");
+    const before = sh("getfacl -n home/team/plan");
+    for (const edit of [
+      "truncate -s -1 acls",
+      "truncate -s -2 acls",
+      "sed -i 's/$/\\r/; 1s/^/\\xef\\xbb\\xbf/' acls",
+    ]) {
+      sh("rm -f acls");
+      holdfast("home", "--undo", "acls", "--apply");
+      sh(edit);
+      assert.equal(holdfast("home", "--undo", "acls", "--reverse", "--apply").status, 0, edit);
+      assert.equal(sh("getfacl -n home/team/plan"), before, edit);
+    }
+  });
+
+  it("leaves a tree whose copy has the owners of links and FIFOs, under all their names", async () => {
+    sh("ln home/anna/pipe home/team/pipe");
+    const before = onStorage();
+    await convert(false);
+    sh("mv home first; cp -a first home; rm -r home/.holdfast/owners");
+    assert.deepEqual(await served(), before);
+    assert.equal(sh("stat -c %h home/team/.holdfast-owner-pipe"), "2\n");
+  });
+
   it("closes a directory to the users whom its default ACL has kept out, until the way back", async () => {
     sh(
       `cd home; mkdir -m 775 d1 d2 d3; setfacl -dm o::- d1; setfacl -dm u:2003:- d2; setfacl -dm g:400:rwx d3`,

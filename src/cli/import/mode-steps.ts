@@ -2,10 +2,12 @@
  * The steps that move the owner, group and mode of one file from the storage into Holdfast's POSIX attributes, or back. After each
  * step `examine` finds the same three values, so a run that was interrupted can be repeated.
  */
-import { chmodSync, chownSync, lstatSync, unlinkSync } from "node:fs";
-import type { PosixLabels, Vfs } from "../../vfs/api.js";
+import { isUtf8 } from "node:buffer";
+import { chmodSync, chownSync, lchownSync, lstatSync, unlinkSync } from "node:fs";
+import type { PosixLabels } from "../../vfs/api.js";
 import type { ExtendedAttributes } from "../../vfs/extended-attributes.js";
 import { type InodeMetadata, withDosInfo } from "../../vfs/metadata.js";
+import { unless } from "../../vfs/names.js";
 import { withoutSetId } from "../../vfs/ownership.js";
 import {
   decodeLabels,
@@ -17,7 +19,8 @@ import {
 } from "../../vfs/posix-labels.js";
 import { toVfsStat } from "../../vfs/posix-stat.js";
 import { readInodeRecord, removeInodeRecord, writeInodeRecord } from "../../vfs/inode-records.js";
-import { ownerRecordOf, readOwnerRecord } from "../../vfs/owner-records.js";
+import { type NamedVfs, ownerRecordOf, readOwnerRecord, writeOwnerRecord } from "../../vfs/owner-records.js";
+import { ErrorCode } from "../../wire/errors.js";
 import {
   aclOfMode,
   hasAcl,
@@ -36,8 +39,10 @@ import type { UndoRecord } from "./undo-file.js";
 export interface StepParts {
   readonly system: ExtendedAttributes;
   readonly metadata: InodeMetadata;
-  /** The tree as a share, for its inode records. */
-  readonly vfs: Vfs;
+  /** Absolute, and without symbolic links. */
+  readonly root: string;
+  /** The tree as a share, for the records of links, FIFOs and sockets. */
+  readonly vfs: NamedVfs;
   readonly node: UnixUser;
 }
 
@@ -47,6 +52,7 @@ export interface Examined {
   /** What it has on the storage. */
   readonly stored: Ownership;
   readonly labels: PosixLabels;
+  readonly hasOwnerRecord: boolean;
   /** What its users see. */
   readonly shown: { readonly mode: number; readonly uid: number; readonly gid: number };
 }
@@ -63,16 +69,17 @@ export async function examine(parts: StepParts, entry: Entry, isRoot: boolean): 
   const { system, metadata, vfs, node } = parts;
   const stored = await readOwnership(system, entry.name, entry.stats);
   const stat = toVfsStat(entry.stats);
-  const record = recordBeside(entry);
+  const own =
+    recordBeside(entry) === null ? null : await readOwnerRecord(textOf(entry.inDirectory), node.uid);
   const labels = hasRecord(entry)
-    ? ((record === null ? null : await readOwnerRecord(textOf(entry.inDirectory), node.uid)) ??
-      (await readInodeRecord(vfs, stat.fileId)))
+    ? (own ?? (await readInodeRecord(vfs, stat.fileId)))
     : decodeLabels(await system.get(entry.name, LABELS));
   const found = (mode: number, { uid = stored.uid, gid = stored.gid }: PosixLabels) => ({
     entry,
     isRoot,
     stored,
     labels,
+    hasOwnerRecord: own !== null,
     shown: { mode: withoutSetId(mode, stat.directory), uid, gid },
   });
   if (hasRecord(entry)) return found(labels.mode ?? stat.mode, labels);
@@ -95,8 +102,8 @@ export function importedMode({ stored, shown }: Examined): number {
   return modeWithinDefaultAcl(modeWithinAcl(shown.mode, stored.acl), stored.defaultAcl);
 }
 
-/** Empty: it was imported before, or a node has made it. */
-export function importSteps(parts: StepParts, file: Examined): Step[] {
+/** Empty: it was imported before, or a node has made it. `records`: by inode, an owner record of each file with several names. */
+export function importSteps(parts: StepParts, file: Examined, records: Map<bigint, string>): Step[] {
   const { system, vfs, node } = parts;
   const { entry, stored, isRoot } = file;
   const { name, stats } = entry;
@@ -104,11 +111,12 @@ export function importSteps(parts: StepParts, file: Examined): Step[] {
   const acls = hasAcl(stored) ? [() => removeAcls(system, name, stored, labels.mode)] : [];
   const isNodes = stored.uid === node.uid && !hasAcl(stored);
   const chown = () => chownSync(name, node.uid, node.gids[0] ?? -1);
-  // One inode record serves all names of the file. The nodes make the owner records from it.
-  if (hasRecord(entry))
-    return isNodes
-      ? []
-      : [() => writeInodeRecord(vfs, stats, labels), () => removeRecordBeside(entry), ...acls, chown];
+  if (hasRecord(entry)) {
+    const record = ownerRecordSteps(parts, entry, labels, records);
+    // The inode record serves the file's other names until the walk has come to them.
+    if (isNodes) return file.hasOwnerRecord || file.labels.uid === undefined ? [] : record;
+    return [() => writeInodeRecord(vfs, stats, labels), ...record, ...acls, chown];
+  }
   const mode = isRoot ? ROOT_MODE : storedMode(labels.mode, stats.isDirectory());
   if (isNodes && (stored.mode & MODE_BITS) === mode) return [];
   return [
@@ -189,6 +197,30 @@ function recordBeside(entry: Entry): string | null {
 function removeRecordBeside(entry: Entry): void {
   const record = recordBeside(entry);
   if (record !== null && lstatSync(record, { throwIfNoEntry: false })?.isFile()) unlinkSync(record);
+}
+
+/** A file whose path no client can name keeps its inode record alone. */
+function ownerRecordSteps(
+  { root, vfs, node }: StepParts,
+  entry: Entry,
+  labels: PosixLabels,
+  records: Map<bigint, string>,
+): Step[] {
+  const remove = () => removeRecordBeside(entry);
+  if (!isUtf8(Buffer.from(entry.path, "latin1"))) return entry.stats.uid === BigInt(node.uid) ? [] : [remove];
+  const path = textOf(entry.path).slice(root.length + 1);
+  const record = ownerRecordOf(path);
+  const write = async () => {
+    // A user of the old server may have made a directory of that name.
+    if (lstatSync(ownerRecordOf(textOf(entry.inDirectory)), { throwIfNoEntry: false })) return;
+    const first = records.get(entry.stats.ino);
+    // No link crosses a quota.
+    if (first !== undefined && (await unless(ErrorCode.NOT_SAME_DEVICE, vfs.link(first, record)))) return;
+    await writeOwnerRecord(vfs, path, labels);
+    await vfs.at(record, record, async (name) => lchownSync(name, node.uid, node.gids[0] ?? -1));
+    if (entry.stats.nlink > 1n) records.set(entry.stats.ino, record);
+  };
+  return [remove, () => unless(ErrorCode.OBJECT_NAME_INVALID, write()).then(() => undefined)];
 }
 
 function labelSteps(

@@ -25,8 +25,6 @@ import { recordText, reportMissing, type UndoRecords } from "./undo-file.js";
 import { directoriesAbove, type Entry, hasUtf8Name, naming, shown, walk } from "./walk.js";
 
 export interface ModeTreeParts extends StepParts {
-  /** Absolute, and without symbolic links. */
-  readonly root: string;
   readonly reverse: boolean;
   /** With `reverse`: the ACLs to restore. */
   readonly records?: UndoRecords | null | undefined;
@@ -120,6 +118,7 @@ export class ModeTree {
     const { parts } = this;
     const { root, reverse, node } = parts;
     const report: Report = reverse ? () => {} : parts.report;
+    const records = new Map<bigint, string>();
     const visit = async (entry: Entry, isRoot = false): Promise<void> => {
       const { kind, stats, path } = entry;
       if (stats.isBlockDevice() || stats.isCharacterDevice())
@@ -128,7 +127,7 @@ export class ModeTree {
       if (!hasUtf8Name(entry)) report("problem", shown(path), NOT_UTF8);
       if (kind === "directory" && reverse) await entry.eachChild(visit);
       const file = await examine(parts, entry, isRoot);
-      await handle(file, reverse ? this.stepsBack(file) : importSteps(parts, file));
+      await handle(file, reverse ? this.stepsBack(file) : importSteps(parts, file, records));
       if (kind === "directory" && !reverse) await entry.eachChild(visit);
     };
     return walk({ root, snapshots: null }, (entry) => visit(entry, true));

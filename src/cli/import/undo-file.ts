@@ -102,7 +102,8 @@ export async function readUndoFile(root: string, undo: string): Promise<UndoReco
     const records = new Map<string, UndoRecord>();
     let line = 1;
     for await (const text of recordsIn(file)) {
-      const [path, record] = parseRecord(text) ?? [];
+      // An editor may have dropped the empty line that ends a record.
+      const [path, record] = parseRecord(`${text.trimEnd()}\n\n`) ?? [];
       // An import that was killed may have left half a record. It had not changed that file yet.
       const isTorn = START.startsWith(text.slice(0, START.length)) && !text.endsWith("\n\n");
       if (!record && !isTorn) throw invalid(`has no valid record at line ${line}`);
@@ -128,7 +129,8 @@ export async function readUndoFile(root: string, undo: string): Promise<UndoReco
 async function* recordsIn(file: FileHandle): AsyncGenerator<string> {
   let rest = "";
   for await (const piece of file.createReadStream({ encoding: "latin1", autoClose: false })) {
-    const texts = `${rest}${piece}`.split(/(?=# file: )|(?<=\n\n)(?=#)/);
+    // A record has no raw carriage return, so each is from an editor, as a byte order mark is.
+    const texts = `${rest}${piece}`.replace(/^\xef\xbb\xbf|\r/g, "").split(/(?=# file: )|(?<=\n\n)(?=#)/);
     rest = texts.pop() ?? "";
     yield* texts;
   }
