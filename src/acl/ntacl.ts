@@ -31,6 +31,19 @@ export function decodeNtacl(value: Uint8Array): Descriptor {
   return decodeDescriptor(value, start);
 }
 
+/** Substitute for a descriptor that cannot be read, or told. */
+export const NOBODY: Descriptor = { control: 0, owner: null, group: null, dacl: [] };
+
+/** An attribute that is corrupt grants nothing. */
+export function decodeOrDeny(value: Uint8Array): Descriptor {
+  try {
+    return decodeNtacl(value);
+  } catch (error) {
+    if (error instanceof HoldfastError) return NOBODY;
+    throw error;
+  }
+}
+
 function startOfVersion4(value: Uint8Array): number {
   const end = value.indexOf(0, DESCRIPTION_AT);
   return end < 0 ? value.length : Math.ceil((end + 1) / 4) * 4 + TIME_AND_HASH_BYTES;

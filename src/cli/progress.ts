@@ -7,6 +7,8 @@ const UNITS = {
   files: { min: 1000, text: String },
 };
 
+const CLEAR_LINE = "\r\u001b[K";
+
 /** Where a bar is drawn, as `process.stderr` is. */
 export type ProgressStream = NodeJS.WritableStream & { readonly isTTY?: boolean };
 
@@ -29,7 +31,7 @@ export class Progress {
   constructor(stream: ProgressStream, { name, total, unit = "bytes" }: ProgressOf) {
     const { min, text } = UNITS[unit];
     this.text = text;
-    const shown = stream.isTTY === true && process.env["TERM"] !== "dumb" && total !== null && total >= min;
+    const shown = canRedraw(stream) && total !== null && total >= min;
     this.bar = shown
       ? new SingleBar(
           {
@@ -58,6 +60,39 @@ export class Progress {
   end(): void {
     this.bar?.stop();
   }
+}
+
+/** Counts on one line of a terminal, for work whose total is unknown. Short work shows nothing. */
+export class Counter {
+  private text = "";
+  private isShown = false;
+  private readonly timer: NodeJS.Timeout | undefined;
+
+  constructor(
+    private readonly stream: ProgressStream,
+    everyMs = 500,
+  ) {
+    if (!canRedraw(stream)) return;
+    this.timer = setInterval(() => {
+      this.isShown = true;
+      stream.write(`${CLEAR_LINE}${this.text}`);
+    }, everyMs).unref();
+  }
+
+  at(files: number, bytes: number): void {
+    this.text = `${files} files${bytes > 0 ? `, ${size(bytes)}` : ""}; Ctrl-C cancels`;
+  }
+
+  /** Takes the line away. */
+  end(): void {
+    clearInterval(this.timer);
+    if (this.isShown) this.stream.write(CLEAR_LINE);
+    this.isShown = false;
+  }
+}
+
+function canRedraw(stream: ProgressStream): boolean {
+  return stream.isTTY === true && process.env["TERM"] !== "dumb";
 }
 
 /** A name that neither moves the cursor nor stands for one of the bar's own fields. */

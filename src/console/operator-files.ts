@@ -2,7 +2,8 @@ import { type AskedCluster, askAny } from "../admin/ask.js";
 import { ownerNames, parseOwner } from "../admin/tree/owners.js";
 import { changePermissions, makeOwnedDirectory, type PermissionChange } from "../admin/tree/permissions.js";
 import { restore } from "../admin/tree/restore.js";
-import { type Found, labelsOf, OperatorTree } from "../admin/tree/tree.js";
+import { namedNotices } from "../admin/tree/restore-notices.js";
+import { type Found, labelsOf, OperatorTree, type Watcher } from "../admin/tree/tree.js";
 import { parsePath, type Session } from "../client/index.js";
 import { octalMode, parseMode } from "../modes/mode-text.js";
 import { shareKey } from "../wire/share-key.js";
@@ -16,10 +17,10 @@ export class OperatorFiles {
     private readonly open: () => Promise<Session>,
   ) {}
 
-  async withTree<T>(use: (tree: OperatorTree) => Promise<T>): Promise<T> {
+  async withTree<T>(use: (tree: OperatorTree) => Promise<T>, watcher?: Watcher): Promise<T> {
     const session = await this.open();
     try {
-      return await use(new OperatorTree(session));
+      return await use(new OperatorTree(session, undefined, watcher));
     } finally {
       await session.close();
     }
@@ -66,12 +67,19 @@ export class OperatorFiles {
     };
   }
 
-  async change(path: string, typed: PermissionsView, isRecursive: boolean): Promise<TreeChanged> {
+  async change(
+    path: string,
+    typed: PermissionsView,
+    isRecursive: boolean,
+    watcher: Watcher,
+  ): Promise<TreeChanged> {
     const wanted = await this.parse(typed, false);
-    const { changed, skipped } = await this.withTree((tree) =>
-      changePermissions(tree, path, wanted, isRecursive),
+    const { changed, links, skipped } = await this.withTree(
+      (tree) => changePermissions(tree, path, wanted, isRecursive),
+      watcher,
     );
-    return { summary: `${changed} changed.`, skipped };
+    const warnings = links > 0 ? ["This symbolic link now lends the rights of its new owner."] : [];
+    return { summary: `${changed} changed.`, skipped, warnings };
   }
 
   async mkdir(path: string, typed: PermissionsView): Promise<void> {
@@ -79,9 +87,15 @@ export class OperatorFiles {
     await this.withTree((tree) => makeOwnedDirectory(tree, path, wanted));
   }
 
-  async restore(path: string, as: string, replace: boolean): Promise<TreeChanged> {
+  restore(path: string, as: string, replace: boolean, watcher: Watcher): Promise<TreeChanged> {
     const options = { replace, ...(as !== "" && { as }) };
-    const { restored, snapshot, kept, skipped } = await this.withTree((tree) => restore(tree, path, options));
-    return { summary: `${restored} restored from ${snapshot}; ${kept} already existed.`, skipped };
+    return this.withTree(async (tree) => {
+      const { restored, snapshot, kept, skipped, notices } = await restore(tree, path, options);
+      return {
+        summary: `${restored} restored from ${snapshot}; ${kept} already existed.`,
+        skipped,
+        warnings: await namedNotices(this.cluster, tree.session, notices),
+      };
+    }, watcher);
   }
 }

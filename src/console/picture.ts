@@ -243,6 +243,14 @@ export interface PermissionsView {
 export interface TreeChanged {
   readonly summary: string;
   readonly skipped: readonly { readonly file: string; readonly why: string }[];
+  readonly warnings: readonly string[];
+}
+
+/** A line of the response to a walk, if the request accepts `application/x-ndjson`. The last has its result or its error. */
+export interface WalkLine {
+  readonly progress?: string;
+  readonly result?: TreeChanged;
+  readonly error?: string;
 }
 
 export interface AclView {

@@ -6,9 +6,11 @@ import { packagePath } from "../runtime/package-path.js";
 import { CONSOLE_ROUTES, type Credential } from "../access/table.js";
 import type { Audit } from "../runtime/audit.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import { size } from "../wire/format.js";
 import { rewordError } from "../wire/reword.js";
 import type { AskedCluster } from "../admin/ask.js";
 import { dependentsOf } from "../admin/shares.js";
+import type { WalkProgress, Watcher } from "../admin/tree/tree.js";
 import type { Session } from "../client/index.js";
 import { auditRequest, type Served } from "./audit.js";
 import { carryOut, plan } from "./changes.js";
@@ -17,7 +19,7 @@ import { type Entry, reject, setPolicy, type Visitor } from "./entry.js";
 import { aclOf, versionsOf } from "./file-details.js";
 import { OpenFiles } from "./open-files.js";
 import { OperatorFiles } from "./operator-files.js";
-import type { Change, Picture, ShareChange, UserChange } from "./picture.js";
+import type { Change, Picture, ShareChange, TreeChanged, UserChange, WalkLine } from "./picture.js";
 import { recentAudit } from "./recent-audit.js";
 import { type OpenSession, ShareFiles } from "./share-files.js";
 import { changeShare, listDirectories, listShares, listSpace } from "./shares.js";
@@ -29,6 +31,8 @@ const LOOK_EVERY_MS = 1_000;
 const SIGN_OF_LIFE_MS = 5_000;
 /** Between two looks whether the visitor of a running request is still admitted. */
 const RECHECK_EVERY_MS = 1_000;
+const PROGRESS_EVERY_MS = 500;
+const LINES = "application/x-ndjson";
 const WATCHERS_MAX = 100;
 const REQUEST_BYTES_MAX = 16_384;
 const PERMISSIONS = ["owner", "group", "mode"] as const;
@@ -186,12 +190,16 @@ export class ConsoleServer {
       case "POST /permissions": {
         const typed = await fieldsOf(request, [...PERMISSIONS, "recursive"]);
         served.details = typed;
-        return jsonWhenDone(response, asOperator.change(path, typed, typed.recursive === "1"));
+        return serveWalk(request, response, (watcher) =>
+          asOperator.change(path, typed, typed.recursive === "1", watcher),
+        );
       }
       case "POST /restore": {
         const typed = await fieldsOf(request, ["as", "replace"]);
         served.details = typed;
-        return jsonWhenDone(response, asOperator.restore(path, typed.as, typed.replace === "1"));
+        return serveWalk(request, response, (watcher) =>
+          asOperator.restore(path, typed.as, typed.replace === "1", watcher),
+        );
       }
       case "GET /file":
         return files.download(path, request, response);
@@ -334,10 +342,34 @@ function json(response: ServerResponse, value: object): void {
   response.writeHead(200, { "content-type": "application/json" }).end(JSON.stringify(value));
 }
 
-/** The walk of a tree may outlast the silence after which a connection is ended. */
-async function jsonWhenDone(response: ServerResponse, work: Promise<object>): Promise<void> {
+/** A walk has root's rights, so it ends with its response: when the page cancels it or is closed, and with the login. */
+async function serveWalk(
+  request: IncomingMessage,
+  response: ServerResponse,
+  walk: (watcher: Watcher) => Promise<TreeChanged>,
+): Promise<void> {
+  const cancel = new AbortController();
+  if (response.closed) cancel.abort();
+  response.on("close", () => cancel.abort());
+  // It may outlast the silence after which a connection is ended.
   response.setTimeout(0);
-  json(response, await work);
+  if (request.headers.accept !== LINES) return json(response, await walk({ signal: cancel.signal }));
+  let shownMs = -Infinity;
+  const line = (value: WalkLine) => {
+    if (!response.headersSent) response.writeHead(200, { "content-type": LINES });
+    return `${JSON.stringify(value)}\n`;
+  };
+  const onProgress = ({ files, bytes }: WalkProgress) => {
+    if (performance.now() - shownMs < PROGRESS_EVERY_MS || response.writableNeedDrain) return;
+    shownMs = performance.now();
+    response.write(line({ progress: `${files} files${bytes > 0 ? `, ${size(bytes)}` : ""}` }));
+  };
+  try {
+    response.end(line({ result: await walk({ signal: cancel.signal, onProgress }) }));
+  } catch (error) {
+    if (response.headersSent) response.end(line({ error: inWords(HoldfastError.from(error)) }));
+    throw error;
+  }
 }
 
 async function changeOf(request: IncomingMessage): Promise<Change> {
@@ -369,14 +401,18 @@ const STATUS = new Map<ErrorCode, number>([
   [ErrorCode.ACCESS_DENIED, 403],
 ]);
 
-/** In words that the page shows as they are. */
 function failed(response: ServerResponse, thrown: unknown): void {
   const error = HoldfastError.from(thrown);
+  if (response.writableEnded) return;
   if (response.headersSent) return void response.destroy();
+  response.writeHead(STATUS.get(error.code) ?? 422, { "content-type": "application/json" });
+  response.end(JSON.stringify({ error: inWords(error) }));
+}
+
+/** The page shows them as they are. */
+function inWords(error: HoldfastError): string {
   // The library's advice is for programs that hold the session.
   const isUnknown = error.code === ErrorCode.OUTCOME_UNKNOWN && error.extras.requestId !== undefined;
   const next = isUnknown ? "reload the page, and look whether it was done" : error.extras.next;
-  const message = `${rewordError(error.message)}${next ? `. Next: ${rewordError(next)}` : ""}`;
-  response.writeHead(STATUS.get(error.code) ?? 422, { "content-type": "application/json" });
-  response.end(JSON.stringify({ error: message }));
+  return `${rewordError(error.message)}${next ? `. Next: ${rewordError(next)}` : ""}`;
 }

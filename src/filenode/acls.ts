@@ -9,7 +9,7 @@ import {
   saclEntries,
 } from "../acl/descriptor.js";
 import { applyChange, inherit, OPEN_TO_ALL, reinherit } from "../acl/inheritance.js";
-import { decodeNtacl, encodeNtacl } from "../acl/ntacl.js";
+import { decodeOrDeny, encodeNtacl, NOBODY } from "../acl/ntacl.js";
 import { DirectoryRight, formatRights, mapGeneric, VISIBLE } from "../acl/rights.js";
 import { type Identity, isAdministrator } from "../auth/identity.js";
 import { BoundedMap } from "../runtime/bounded-map.js";
@@ -23,9 +23,6 @@ import { readDescriptor } from "../vfs/directory.js";
 import { fileOfStream, isRemoved } from "../wire/paths.js";
 import type { Entry, Permissions } from "./permissions.js";
 
-/** Substitute for a descriptor that cannot be read, or told. */
-const NOBODY: Descriptor = { control: 0, owner: null, group: null, dacl: [] };
-
 /** By their bytes, so an entry is never stale. Most files of a share have one of a few. */
 const decoded = new BoundedMap<string, Descriptor>(256);
 const sidSets = new WeakMap<Identity["sids"], ReadonlySet<string>>();
@@ -36,15 +33,6 @@ export function storedDescriptor(value: Uint8Array): Descriptor {
   const descriptor = decoded.get(key) ?? decodeOrDeny(value);
   decoded.set(key, descriptor);
   return descriptor;
-}
-
-function decodeOrDeny(value: Uint8Array): Descriptor {
-  try {
-    return decodeNtacl(value);
-  } catch (error) {
-    if (error instanceof HoldfastError) return NOBODY;
-    throw error;
-  }
 }
 
 /** Lives for one call. Nothing is cached for longer: another node may change a descriptor at any time. */

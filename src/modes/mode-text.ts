@@ -12,9 +12,14 @@ const EXECUTE = 0o111;
 const bitsOf = (letters: string, table: Readonly<Record<string, number>>) =>
   letters.split("").reduce((bits, letter) => bits | (table[letter] ?? 0), 0);
 
-/** Takes `750` or `u=rwX,go-w`. A clause has to name its classes, since there is no umask to choose them. */
+/**
+ * Takes `750` or `u=rwX,go-w`. A clause has to name its classes, since there is no umask to choose them. As with GNU's chmod, a
+ * directory goes on handing down its group, unless the mode is `g-s` or has five digits.
+ */
 export function parseMode(text: string): ModeChange {
-  if (/^0?[0-7]{1,4}$/.test(text)) return () => Number.parseInt(text, 8);
+  if (/^0?[0-7]{1,4}$/.test(text))
+    return (mode, isDirectory) =>
+      Number.parseInt(text, 8) | (isDirectory && text.length < 5 ? mode & SET_ID : 0);
   const clauses = text.split(",").map((clause): ModeChange => {
     const [, classes = "", operator, rights = ""] = /^([ugoa]+)([-+=])([rwxXst]*)$/.exec(clause) ?? [];
     if (operator === undefined)
@@ -25,7 +30,6 @@ export function parseMode(text: string): ModeChange {
     return (mode, isDirectory) => {
       const bits = mask & bitsOf(isDirectory || mode & EXECUTE ? rights.replace("X", "x") : rights, RIGHTS);
       if (operator === "-") return mode & ~bits;
-      // A directory goes on handing down its group.
       const cleared = operator === "=" ? mask & ~(isDirectory ? SET_ID : 0) : 0;
       return (mode & ~cleared) | bits;
     };

@@ -1,6 +1,6 @@
 /**
  * The storage's snapshots, read-only, as `.holdfast-snapshots/@GMT-YYYY.MM.DD-HH.MM.SS`. Holdfast makes none. A snapshot is open only
- * for the length of a call, so that the storage can destroy it.
+ * while calls use it, so that the storage can destroy it.
  */
 import { hash } from "node:crypto";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
@@ -12,31 +12,68 @@ import { type Route, routedVfs } from "./routed-vfs.js";
 import type { Snapshots } from "./snapshot-list.js";
 import { readDescriptor } from "./directory.js";
 
+type Opened = Vfs & { close(): Promise<void> };
+
 /** Opens the share's root in one snapshot. */
-type OpenSnapshot = (root: string) => Promise<Vfs & { close(): Promise<void> }>;
+type OpenSnapshot = (root: string) => Promise<Opened>;
+
+const CALLS_PER_OPEN_MAX = 256;
 
 /** A descriptor that cannot be read grants nothing, but to administrators. */
 const UNREADABLE = Uint8Array.of(0);
 
 export function withSnapshots(vfs: Vfs, snapshots: Snapshots, openSnapshot: OpenSnapshot): Vfs {
+  return snapshotsVfs(vfs, snapshots, new OpenSnapshots(snapshots, openSnapshot));
+}
+
+/** Calls that overlap share one open snapshot, since opening it costs more than most calls. */
+class OpenSnapshots {
+  private readonly open = new Map<
+    string,
+    { snapshot: Promise<Opened | null>; calls: number; users: number }
+  >();
+
+  constructor(
+    private readonly snapshots: Snapshots,
+    private readonly openSnapshot: OpenSnapshot,
+  ) {}
+
+  /** `use` gets null if there is no such snapshot. */
+  async with<T>(token: string, use: (snapshot: Vfs | null) => Promise<T>): Promise<T> {
+    const shared = this.open.get(token) ?? { snapshot: this.opened(token), calls: 0, users: 0 };
+    // A steady load must not keep a snapshot open for ever, nor one in use that was replaced under its name.
+    if (++shared.users < CALLS_PER_OPEN_MAX) this.open.set(token, shared);
+    else this.open.delete(token);
+    shared.calls += 1;
+    let snapshot: Opened | null = null;
+    try {
+      snapshot = await shared.snapshot;
+      return await use(snapshot);
+    } finally {
+      if (--shared.calls === 0) {
+        if (this.open.get(token) === shared) this.open.delete(token);
+        await snapshot?.close();
+      }
+    }
+  }
+
+  private async opened(token: string): Promise<Opened | null> {
+    const root = await this.snapshots.rootOf(token);
+    return root === null ? null : this.openSnapshot(root);
+  }
+}
+
+function snapshotsVfs(vfs: Vfs, snapshots: Snapshots, open: OpenSnapshots): Vfs {
   const route: Route = async (path, kind, use) => {
     if (kind === "change") throw writeProtected(path);
     const [, token, ...rest] = path.split("/");
-    const root = await snapshots.rootOf(token ?? "");
-    if (root === null) {
+    return open.with(token ?? "", (snapshot) => {
+      if (snapshot !== null) return use(snapshot, rest.join("/"));
       const code = rest.length === 0 ? ErrorCode.OBJECT_NAME_NOT_FOUND : ErrorCode.OBJECT_PATH_NOT_FOUND;
       throw new HoldfastError(code, `${path}: there is no such snapshot`);
-    }
-    const snapshot = await openSnapshot(root);
-    try {
-      return await use(snapshot, rest.join("/"));
-    } finally {
-      await snapshot.close();
-    }
+    });
   };
-  const routed = routedVfs(vfs, isInSnapshot, route, (directory) =>
-    withSnapshots(directory, snapshots, openSnapshot),
-  );
+  const routed = routedVfs(vfs, isInSnapshot, route, (directory) => snapshotsVfs(directory, snapshots, open));
   const stat = async (path: string, options?: Parameters<Vfs["stat"]>[1]): Promise<VfsStat | null> => {
     if (!isInSnapshot(path)) return vfs.stat(path, options);
     if (path.split("/").length === 2 && (await snapshots.rootOf(path.slice(SNAPSHOTS.length + 1))) === null)

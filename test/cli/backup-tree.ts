@@ -1,18 +1,21 @@
 /** A random tree with all that users can own, and what each user may do in it. */
-import { encodeNtacl } from "../../src/acl/ntacl.js";
+import { Control, type Descriptor } from "../../src/acl/descriptor.js";
+import { inherit, INHERITABLE, reinherit } from "../../src/acl/inheritance.js";
+import { decodeNtacl, encodeNtacl } from "../../src/acl/ntacl.js";
 import { localIdentity, localSid } from "../../src/auth/identity.js";
 import type { Credentials } from "../../src/modes/rules.js";
 import { closing } from "../../src/runtime/closing.js";
 import { realRandom } from "../../src/runtime/index.js";
 import type { Prng } from "../../src/testing/sim/prng.js";
-import { makeSymlink, mknod } from "../../src/vfs/directory.js";
+import type { Vfs } from "../../src/vfs/api.js";
+import { makeSymlink, mknod, readDescriptor } from "../../src/vfs/directory.js";
 import { openShare } from "../../src/vfs/open-share.js";
 import { withOwnerRecordAt } from "../../src/vfs/owner-records.js";
 import type { Protection } from "../../src/vfs/shares/protection.js";
 import { isSpecial } from "../../src/vfs/special-files.js";
 import { access } from "../../src/wire/access.js";
 import { v1 } from "../../src/wire/index.js";
-import { streamsDirectory } from "../../src/wire/paths.js";
+import { parentOf, streamsDirectory } from "../../src/wire/paths.js";
 import { TestClient, World } from "../filenode/world.js";
 
 const USERS: Record<string, Credentials> = {
@@ -50,14 +53,11 @@ export async function makeTree(
       if (type !== "directory" && type !== "file") return;
       if (path !== "" && (isFixed || random.chance(0.5))) await write(`${streamsDirectory(path)}/tags`);
       if (protection !== "acls") return;
-      const sids = Object.keys(USERS).map((name) => localSid("", name));
-      const dacl = sids.map((sid) => ({
-        sid,
-        flags: 0,
-        allow: random.chance(0.8),
-        mask: random.pick([...RIGHTS, access.all]),
-      }));
-      const descriptor = encodeNtacl({ control: 0, owner: random.pick(sids), group: null, dacl });
+      const own = randomAcl(random);
+      const inherits = path !== "" && random.chance(0.7);
+      const descriptor = encodeNtacl(
+        inherits ? inherit(await aclOf(vfs, parentOf(path)), own, type === "directory") : own,
+      );
       await vfs.setAttributes(path, { descriptor, marks: random.pick([0, 2, 4]) });
     };
     for (const path of ["", "anna", "anna/thesis"]) await make(path, "directory", true);
@@ -68,6 +68,64 @@ export async function makeTree(
       await make(`${random.pick(directories)}/${i} ä*.${type}`.replace(/^\//, ""), type);
     }
   });
+}
+
+function randomAcl(random: Prng): Descriptor {
+  const sids = Object.keys(USERS).map((name) => localSid("", name));
+  const dacl = sids.map((sid) => ({
+    sid,
+    flags: INHERITABLE,
+    allow: random.chance(0.8),
+    mask: random.pick([...RIGHTS, access.all]),
+  }));
+  return { control: Control.AUTO_INHERITED | Control.PROTECTED, owner: random.pick(sids), group: null, dacl };
+}
+
+async function aclOf(vfs: Vfs, path: string): Promise<Descriptor> {
+  return decodeNtacl((await readDescriptor(vfs, path)) ?? new Uint8Array(0));
+}
+
+/**
+ * Gives random entries other permissions, as their users and operators would: a new ACL is passed on to all that inherits it. The
+ * `spared` entries and their content only inherit, as do files with several names: no restore can know what a deleted name last had.
+ */
+export async function changeAtRandom(
+  root: string,
+  protection: Protection,
+  random: Prng,
+  spared: readonly string[],
+): Promise<void> {
+  await closing(await openShare({ path: root, ...features }, realRandom), async (vfs) => {
+    const visit = async (path: string, mayChange: boolean): Promise<void> => {
+      const stat = await vfs.stat(path, { posix: true });
+      if (!stat?.posix || isSpecial(stat)) return;
+      const changes = mayChange && (stat.directory || stat.linkCount === 1) && random.chance(0.5);
+      if (protection === "acls") {
+        const old = await aclOf(vfs, path);
+        const kept = path === "" ? old : reinherit(await aclOf(vfs, parentOf(path)), old, stat.directory);
+        await vfs.setAttributes(path, { descriptor: encodeNtacl(changes ? randomAcl(random) : kept) });
+      } else if (changes) {
+        const { uid, gid } = random.chance(0.2) ? random.pick(Object.values(USERS)) : stat.posix;
+        // Most directories that let more users in are not filled at all.
+        const mode = random.below(0o1000) | (stat.directory ? stat.posix.mode & 0o111 : 0);
+        await vfs.setAttributes(path, { labels: { uid, gid, mode } });
+      }
+      if (!stat.directory) return;
+      for (const name of (await vfs.list(path, "", 10_000, { posix: true })).names) {
+        const inside = `${path}/${name}`.replace(/^\//, "");
+        await visit(inside, mayChange && !spared.includes(inside));
+      }
+    };
+    await visit("", true);
+  });
+}
+
+/** Of a line of `survey`: who may do what, as `anna read`. */
+export function grantsIn(line = ""): string[] {
+  const responses = line.split(" ").slice(4);
+  return Object.keys(USERS)
+    .flatMap((user) => ["read", "write", "delete"].map((right) => `${user} ${right}`))
+    .filter((_, i) => responses[i] === "granted");
 }
 
 /**

@@ -1,30 +1,29 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, readFileSync, realpathSync, rmSync } from "node:fs";
+import { existsSync, lstatSync, mkdtempSync, readFileSync, realpathSync, renameSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { type CliContext, makeContext } from "../../src/cli/context.js";
+import { restoreFile } from "../../src/cli/files/as-operator.js";
+import { importBackup } from "../../src/cli/import/backup.js";
 import { closing } from "../../src/runtime/closing.js";
 import { realRandom } from "../../src/runtime/index.js";
 import { Prng } from "../../src/testing/sim/prng.js";
+import { PASSWORD } from "../../src/testing/smb/talker.js";
 import { removeDirectoryTree } from "../../src/vfs/names.js";
 import { openShare } from "../../src/vfs/open-share.js";
 import { markTree } from "../../src/vfs/shares/protection.js";
 import { WITHIN_MS } from "../access/guarded-node.js";
-import { commandsOf } from "../acl/manual.js";
 import { OneNode } from "../node/shares/one-node.js";
 import { giveToService, isRoot, SERVICE_ID } from "../service-user.js";
 import { repeats, seedOr } from "../soak.js";
 import { until } from "../until.js";
-import { makeTree, survey } from "./backup-tree.js";
+import { guide, linesOf, PAGE } from "./backup-guide.js";
+import { changeAtRandom, grantsIn, makeTree, survey } from "./backup-tree.js";
 
 const BIN = fileURLToPath(new URL("../../../bin/holdfast.js", import.meta.url));
-const PAGE = "operating/backup.md";
 const seed = seedOr(1);
-const guide = (matching: RegExp) =>
-  commandsOf(PAGE, matching)
-    .map((words) => words.join(" "))
-    .join("\n");
 
 for (const protection of ["modes", "acls"] as const)
   describe(`the guide to backups, on a random tree with ${protection} (SEED=${seed})`, function () {
@@ -83,7 +82,7 @@ for (const protection of ["modes", "acls"] as const)
       it(`restores a directory, a file and the whole share by ${tool}`, async () => {
         const hasSockets = tool === "cp" || tool === "rsync";
         if (tool === "restic") sh("restic init");
-        sh(guide(new RegExp(`^${tool} `)));
+        sh(guide(linesOf(tool)));
         await closing(await openShare({ path: share, streams: true }, realRandom), async (vfs) => {
           await removeDirectoryTree(vfs, "anna/thesis");
           assert.equal(
@@ -138,5 +137,110 @@ for (const protection of ["modes", "acls"] as const)
         assert.throws(() => restore("anna/notes --as trap"), /trap exists/);
         assert.throws(() => restore("anna/notes --as ../notes"), /has a part "\.\."/);
         assert.equal(sh("rm snapshot/trap; ls -A work/outside"), "key\n");
+      });
+  });
+
+for (const protection of ["modes", "acls"] as const)
+  describe(`a restore after random changes of ${protection} (SEED=${seed})`, function () {
+    this.timeout(240_000);
+    const WAYS = ["command", "console", "import", "forced"] as const;
+    const SNAPSHOT = "2026-01-31-23-00-00";
+    let node: OneNode;
+    let context: CliContext;
+    let old: Record<string, string>;
+    let present: Record<string, string>;
+    let deleted: string[];
+    const stored = (...names: string[]) => join(node.directory, "storage", ...names);
+    const copy = (from: string, to: string) => execFileSync("cp", ["-aT", from, to]);
+
+    /** Returns what users may do beyond the old tree or the present one. */
+    async function gainsBy(share: string, restore: () => Promise<unknown>): Promise<string[]> {
+      const inodeOf = (path: string) =>
+        lstatSync(stored(share, path.replace(/\/\.holdfast-streams\/.*/, "")), { throwIfNoEntry: false })
+          ?.ino;
+      const inodes = new Map(Object.keys(old).map((path) => [path, inodeOf(path)]));
+      await restore();
+      const after = await survey(stored(share), protection);
+      const restored = Object.keys(after).filter((path) => inodes.get(path) !== inodeOf(path));
+      assert.notEqual(restored.length, 0, "nothing was restored");
+      return restored.flatMap((path) => {
+        const [then, now] = [grantsIn(old[path]), grantsIn(present[path])];
+        // The right to delete also comes from the directory, which a restore leaves as it is.
+        const isAllowed = (grant: string) =>
+          now.includes(grant) && (then.includes(grant) || grant.endsWith("delete"));
+        return grantsIn(after[path]).flatMap((grant) => (isAllowed(grant) ? [] : `${path}: ${grant}`));
+      });
+    }
+
+    before(async function () {
+      if (!isRoot) this.skip();
+      node = new OneNode();
+      const random = Prng.fromSeed(seed);
+      const tree = node.mkdir("tree");
+      await makeTree(tree, protection, random, repeats(30, 200));
+      old = await survey(tree, protection);
+      for (const way of WAYS) copy(tree, node.mkdir(`snapshots/${way}/${SNAPSHOT}`));
+      const paths = Object.keys(old).filter((path) => /^\d|\/\d/.test(path) && !path.includes(".holdfast"));
+      deleted = ["anna/thesis", ...paths.filter(() => random.chance(0.3))];
+      await changeAtRandom(tree, protection, random, deleted);
+      present = await survey(tree, protection);
+      for (const path of deleted) rmSync(join(tree, path), { recursive: true, force: true });
+      for (const way of WAYS) {
+        copy(tree, node.mkdir(way));
+        for (const root of [stored(way), stored("snapshots", way, SNAPSHOT)])
+          await markTree(root, protection, { name: "test" });
+      }
+      await node.start(
+        WAYS.map((name) => ({
+          name,
+          path: stored(name),
+          [protection]: true,
+          streams: true,
+          snapshots: stored("snapshots", name),
+        })),
+      );
+      context = { ...makeContext({ endpoints: `localhost:${node.ports.grpc}` }, {}), out() {}, say() {} };
+    });
+    after(() => node?.stop());
+
+    it("by the command gives no user more than both trees allow", async () => {
+      assert.deepEqual(
+        await gainsBy("command", () => restoreFile(context, "command:/", { replace: true })),
+        [],
+      );
+    });
+
+    it("by the console gives no user more than both trees allow", async () => {
+      const restore = () =>
+        fetch(`http://127.0.0.1:${node.ports.console}/restore?path=console:/`, {
+          method: "POST",
+          headers: { "x-holdfast-console": "1", authorization: `Basic ${btoa(`anna:${PASSWORD}`)}` },
+          body: JSON.stringify({ replace: "1" }),
+        }).then((response) => response.text());
+      assert.deepEqual(await gainsBy("console", restore), []);
+    });
+
+    it("by the import gives no user more than both trees allow, also under another name", async () => {
+      const options = { from: stored("snapshots/import", SNAPSHOT), into: stored("import"), apply: true };
+      const restore = (path: string, as = path) =>
+        importBackup(context, path, { ...options, as }).catch((error: Error) =>
+          assert.match(error.message, /lets more users in|has no directory|exists$|lends the rights/),
+        );
+      const restoreAll = async () => {
+        for (const path of deleted) await restore(path);
+        for (const path of Object.keys(old).filter((each) => /(\.file|notes)$/.test(each))) {
+          await restore(path, `${path}.old`);
+          if (existsSync(stored("import", `${path}.old`)))
+            renameSync(stored("import", `${path}.old`), stored("import", path));
+        }
+      };
+      assert.deepEqual(await gainsBy("import", restoreAll), []);
+    });
+
+    // Otherwise the changes would prove nothing. Another seed may happen to take no access away.
+    if (seed === 1)
+      it("with --force gives access back", async () => {
+        const restore = () => restoreFile(context, "forced:/", { replace: true, force: true });
+        assert.notDeepEqual(await gainsBy("forced", restore), []);
       });
   });

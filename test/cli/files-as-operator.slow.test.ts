@@ -1,18 +1,22 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { randomBytes } from "node:crypto";
+import { createHash, randomBytes } from "node:crypto";
 import {
   chmodSync,
+  closeSync,
   linkSync,
   mkdirSync,
+  openSync,
   readdirSync,
   readFileSync,
+  readSync,
   renameSync,
   rmSync,
   statSync,
   symlinkSync,
   truncateSync,
   writeFileSync,
+  writeSync,
 } from "node:fs";
 import { join } from "node:path";
 import { Metadata } from "@grpc/grpc-js";
@@ -95,10 +99,20 @@ describe("an operator's commands for files", function () {
   };
   /** All that a restore has to keep, but for content. */
   const inventory = async (entry: Found): Promise<object[]> => {
-    const { size, modifiedMs, attributes, linkCount, posix, directory } = entry.info;
+    const { size, modifiedMs, modifiedTicks, attributes, linkCount, posix, directory } = entry.info;
     const descriptor = Buffer.from(await tree.session.securityDescriptor(nameOf(entry))).toString("hex");
     const all: object[] = [
-      [entry.path, size, modifiedMs, attributes, linkCount, posix?.fifo, labelsOf(entry), descriptor],
+      [
+        entry.path,
+        size,
+        modifiedMs,
+        modifiedTicks,
+        attributes,
+        linkCount,
+        posix?.fifo,
+        labelsOf(entry),
+        descriptor,
+      ],
     ];
     if (directory) for await (const inside of tree.list(entry)) all.push(...(await inventory(inside)));
     return all;
@@ -141,6 +155,11 @@ describe("an operator's commands for files", function () {
     assert.equal((await node.dav("PUT", "/home/anna/a")).status, 201);
     await listLong(chief, "home:/");
     assert.match(said.join("\n"), /^0700 +anna +100 +directory .* anna\n2770 +root +staff /m);
+    await chmod(chief, "770", "home:/team", false);
+    await mkdirOwned(chief, "home:/team/d", { owner: "root:staff", mode: "750" });
+    assert.equal(await shown("home:/team/d"), "0:3000 2750");
+    await chmod(chief, "00750", "home:/team/d", false);
+    assert.equal(await shown("home:/team/d"), "0:3000 750");
     await chown(chief, "2002", "home:/anna", false);
     assert.equal((await node.dav("GET", "/home/anna/a")).status, 403);
     const line = /"user":"chief","asOperator":true.*"set-attributes".*"\/anna","details":{"uid":"2002"}/;
@@ -180,7 +199,13 @@ describe("an operator's commands for files", function () {
     linkSync(stored("home/t/d/own"), stored("home/t/twin"));
     const outside = () => Promise.all(["home:/other", "home:/other/secret"].map(shown));
     const before = await outside();
-    assert.equal(await chown(chief, "anna:staff", "home:/t", true), 3);
+    await chown(chief, "2002:100", "home:/t/link", false);
+    assert.equal(await chown(chief, "root", "home:/t", true), 3);
+    assert.match(said.join("\n"), /t\/link was skipped: .* would lend the rights of its new owner.*--links/s);
+    assert.equal(await shown("home:/t/link"), "2002:100 777");
+    said = [];
+    assert.equal(await chown(chief, "anna:staff", "home:/t", true, true), 3);
+    assert.match(said.join("\n"), /links that now lend the rights of their new owner: 1/);
     assert.equal(await chmod(chief, "u=rwX,go=", "home:/t", true), 3);
     assert.match(said.join("\n"), /t\/planted was skipped: it may have a hard link outside/);
     assert.deepEqual(await Promise.all(["d", "twin", "link"].map((name) => shown(`home:/t/${name}`))), [
@@ -210,7 +235,7 @@ describe("an operator's commands for files", function () {
   });
 
   it("restore a directory as it was, and keep its files closed meanwhile", async () => {
-    write("home/r/d/secret", "home/r/sparse");
+    write("home/r/d/secret", "home/r/d/small", "home/r/sparse");
     const large = randomBytes(2_500_000);
     writeFileSync(stored("home/r/large"), large);
     truncateSync(stored("home/r/sparse"), 8 << 20);
@@ -228,7 +253,8 @@ describe("an operator's commands for files", function () {
       },
     });
     await tree.change({ close: { handle: open?.handle ?? null } });
-    await chown(chief, "2002:3000", "home:/r", true);
+    await chown(chief, "2002:3000", "home:/r", true, true);
+    await chmod(chief, "410", "home:/r/d/small", false);
     await chmod(chief, "2555", "home:/r/d", false);
     await chmod(chief, "400", "home:/r/d/secret", false);
     const before = await inventory(await tree.find("home:/r"));
@@ -241,6 +267,8 @@ describe("an operator's commands for files", function () {
         if (path.startsWith("r/d/")) statuses.add((await node.dav("GET", `/home/${path}`)).status);
     });
     assert.deepEqual((await restore(reading, "home:/r")).skipped, []);
+    // One file may lose its temporary name while the test looks at another.
+    statuses.delete(404);
     assert.deepEqual([...statuses], [403]);
     assert.deepEqual(await inventory(await tree.find("home:/r")), before);
     assert.ok(large.equals(readFileSync(stored("home/r/twin"))));
@@ -252,7 +280,7 @@ describe("an operator's commands for files", function () {
     const anna = contextOf("anna");
     const session = await openSession(anna, {});
     await session.mkdir("office:/p");
-    await session.writeFile("office:/p/f", "text");
+    for (const name of ["f", "g"]) await session.writeFile(`office:/p/${name}`, "text");
     await session.close();
     await acl(anna, "office:/p", { inherit: "off", allow: ["cert:anna=full"] });
     await setStream("office:/p/f", "red");
@@ -262,6 +290,84 @@ describe("an operator's commands for files", function () {
     assert.equal(await restoreFile(chief, "office:/p", {}), 0);
     assert.deepEqual(await inventory(await tree.find("office:/p")), before);
     assert.equal(await streamOf("office:/p/f"), "red");
+  });
+
+  it("give no access back that a directory's ACL has lost, but with --force", async () => {
+    await tree.session.mkdir("office:/sales");
+    await acl(chief, "office:/sales", { inherit: "off", allow: ["anna=modify", "cert:chief=full"] });
+    await tree.session.mkdir("office:/sales/q1");
+    await tree.session.writeFile("office:/sales/q1/f", "text");
+    await snapshot("office");
+    await acl(chief, "office:/sales", { remove: ["anna"] });
+    for (const [force, status, says] of [
+      [false, 403, "narrowed for .*anna, who had more access than the tree allows now"],
+      [true, 200, "more access for .*anna"],
+    ] as const) {
+      rmSync(stored("office/sales/q1"), { recursive: true });
+      assert.equal(await restoreFile(chief, "office:/sales/q1", { force }), 0);
+      assert.match(said.at(-1) ?? "", new RegExp(`^warning: office:/sales/q1.*: ${says}$`));
+      await tree.session.writeFile("office:/sales/q1/new", "text");
+      for (const file of ["f", "new"])
+        assert.equal((await node.dav("GET", `/office/sales/q1/${file}`)).status, status);
+    }
+  });
+
+  it("make no replaced file more open, nor its copy under another name", async () => {
+    write("home/m/plan");
+    await chown(chief, "anna:staff", "home:/m/plan", false);
+    await chmod(chief, "644", "home:/m/plan", false);
+    await snapshot("home");
+    await chmod(chief, "600", "home:/m/plan", false);
+    await restoreFile(chief, "home:/m", { replace: true });
+    assert.match(said.at(-1) ?? "", /^warning: home:\/m\/plan: narrowed for group staff, others, who/);
+    await restoreFile(chief, "home:/m", { as: "m.old" });
+    for (const file of ["m", "m.old"]) assert.equal(await shown(`home:/${file}/plan`), "2001:3000 600");
+    await chown(chief, "2002", "home:/m/plan", false);
+    await restoreFile(chief, "home:/m/plan", { replace: true });
+    assert.equal(await shown("home:/m/plan"), "0:3000 600");
+    await restoreFile(chief, "home:/m/plan", { replace: true, force: true });
+    assert.equal(said.at(-1), "warning: home:/m/plan: more access for group staff, others, user anna");
+    assert.equal(await shown("home:/m/plan"), "2001:3000 644");
+  });
+
+  it("restore beside a directory that has a temporary name", async () => {
+    const names = Array.from({ length: 3 }, (_, i) => `f${i + 10}`);
+    write(...names.map((name) => `plain/n/${name}`));
+    await snapshot("plain");
+    const temporary = `.restoring-${createHash("sha256").update("f10").digest("hex").slice(0, 16)}`;
+    node.mkdir(`plain/n/${temporary}/inside`);
+    assert.deepEqual((await restore(tree, "plain:/n", { replace: true })).skipped, []);
+    assert.deepEqual(readdirSync(stored("plain/n")), [temporary, ...names]);
+    for (const each of names)
+      assert.equal(readFileSync(stored(`plain/n/${each}`), "utf8"), `plain/n/${each}`);
+  });
+
+  it("read no hole, and can be cancelled within a file", async () => {
+    const [size, middle] = [100 * 2 ** 30, 2 ** 35 + 5];
+    write("plain/h/disk");
+    const disk = openSync(stored("plain/h/disk"), "r+");
+    writeSync(disk, "middle", middle);
+    closeSync(disk);
+    truncateSync(stored("plain/h/disk"), size);
+    await snapshot("plain");
+    rmSync(stored("plain/h/disk"));
+    const cancel = new AbortController();
+    const watcher = { signal: cancel.signal, onProgress: () => cancel.abort() };
+    await assert.rejects(
+      restore(new OperatorTree(tree.session, undefined, watcher), "plain:/h"),
+      /cancelled/,
+    );
+    assert.deepEqual(readdirSync(stored("plain/h")), []);
+    const steps: number[] = [];
+    await restore(
+      new OperatorTree(tree.session, undefined, { onProgress: ({ bytes }) => steps.push(bytes) }),
+      "plain:/h",
+    );
+    assert.ok(steps.length < 40 && steps.at(-1) === size, steps.join());
+    const [restored, text] = [openSync(stored("plain/h/disk"), "r"), Buffer.alloc(6)];
+    readSync(restored, text, { position: middle });
+    closeSync(restored);
+    assert.deepEqual([String(text), statSync(stored("plain/h/disk")).size], ["middle", size]);
   });
 
   it("overwrite nothing unless told to, and complete a restore that broke off", async () => {

@@ -12,13 +12,15 @@ const symbolic = fc
   .array(fc.stringMatching(/^[ugoa]{1,2}[-+=][rwxXst]{0,3}$/), { minLength: 1, maxLength: 3 })
   .map((clauses) => clauses.join());
 
+const numeric = fc.stringMatching(/^0?[0-7]{3,4}$/);
+
 describe("a mode as text", () => {
   it("does what chmod(1) does", () => {
     const top = mkdtempSync(join(tmpdir(), "holdfast-mode-"));
     const [file, directory] = [join(top, "f"), join(top, "d")];
     writeFileSync(file, "");
     mkdirSync(directory);
-    const property = fc.property(symbolic, fc.nat(0o7777), (text, before) => {
+    const property = fc.property(fc.oneof(symbolic, numeric), fc.nat(0o7777), (text, before) => {
       for (const path of [file, directory]) chmodSync(path, before);
       execFileSync("chmod", [text, file, directory]);
       for (const path of [file, directory])

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { PassThrough } from "node:stream";
-import { Progress } from "../../src/cli/progress.js";
+import { Counter, Progress } from "../../src/cli/progress.js";
+import { until } from "../until.js";
 
 const MEBIBYTE = 1024 * 1024;
 
@@ -44,6 +45,15 @@ describe("the progress bar", () => {
     progress.end();
     progress.at(150 * MEBIBYTE);
     assert.equal(written(), "", "nothing after its end");
+  });
+
+  it("is a line of counts where the total is unknown, and only on a terminal", async () => {
+    const [shown, piped] = [terminal(true), terminal(false)];
+    const counters = [piped, shown].map(({ stream }) => new Counter(stream, 1));
+    for (const counter of counters) counter.at(12, MEBIBYTE);
+    await until("it is drawn", 10_000, () => shown.written().includes("12 files, 1.0 MiB"));
+    for (const counter of counters) counter.end();
+    assert.deepEqual([shown.written().endsWith("\r\u001b[K"), piped.written()], [true, ""]);
   });
 
   it("shows nothing without a terminal, for little, and where nobody knows how much", () => {

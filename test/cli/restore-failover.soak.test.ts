@@ -28,10 +28,10 @@ describe("a restore from a snapshot", function () {
     const session = await openOperatorSession(makeContext({ endpoints: cluster.endpoints }, {}), {
       deadlineMs: 120_000,
     });
-    let renames = 0;
+    let placed = 0;
     const tree = new (class extends OperatorTree {
       override async change(request: v1.IFileRequest) {
-        const kills = request.rename && ++renames === 17;
+        const kills = request.rename && ++placed === 17;
         return (await Promise.all([super.change(request), kills && cluster.kill(session.owner)]))[0];
       }
     })(session);

@@ -1,11 +1,19 @@
 /** Copies single entries out of a snapshot, with all that they have. No copy is ever more open than it ends up. */
 import { randomBytes } from "node:crypto";
-import { ALL_PARTS, Control, decodeDescriptor, encodeDescriptor } from "../../acl/descriptor.js";
+import {
+  Control,
+  decodeDescriptor,
+  type Descriptor,
+  encodeDescriptor,
+  SACL_PARTS,
+} from "../../acl/descriptor.js";
 import { access } from "../../wire/access.js";
 import { Attribute, KEPT_ATTRIBUTES } from "../../wire/attributes.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { streamsDirectory } from "../../wire/paths.js";
-import { type Found, idOf, labelsOf, type OperatorTree, placeIn, placeOf } from "./tree.js";
+import type { Permissions } from "./restore-rule.js";
+import { type Found, idOf, type OperatorTree, placeIn, placeOf } from "./tree.js";
 
 /** Persistent handles come with the session through a failover. */
 const OPENING = { kind: v1.HandleKind.PERSISTENT, shareMode: { read: true, write: true, delete: true } };
@@ -23,20 +31,38 @@ export async function copyEntry(
   source: Found,
   directory: Found,
   name: string,
-  hasAcls: boolean,
+  permissions: Permissions,
 ): Promise<Found> {
-  const { symlink, fifo, socket } = source.info.posix ?? {};
-  const copy = await (symlink || fifo || socket
-    ? copySpecial(tree, source, directory, name)
-    : copyOpenable(tree, source, directory, name, hasAcls));
-  const { mode, ...owner } = labelsOf(source);
-  const { createdMs, createdBeforeEpochMs, createdTicks } = source.info;
-  const created = { ms: createdMs ?? 0, beforeEpochMs: createdBeforeEpochMs ?? 0, ticks: createdTicks ?? 0 };
+  const copy = await (isSpecial(source) ? copySpecial : copyOpenable)(
+    tree,
+    source,
+    directory,
+    name,
+    permissions,
+  );
+  const { mode, ...owner } = permissions.labels;
   await tree.setAttributes(copy, {
-    posix: symlink ? owner : { ...owner, mode, created },
+    posix: permissions.type === "link" ? owner : { ...owner, mode, created: creationOf(source) },
     ...timesOf(source),
   });
-  return copy;
+  return { ...copy, info: { ...copy.info, posix: { ...copy.info.posix, ...permissions.labels } } };
+}
+
+export function isSpecial({ info: { posix } }: Found): boolean {
+  return !!(posix?.symlink || posix?.fifo || posix?.socket);
+}
+
+function creationOf({ info }: Found): v1.IFileTime {
+  return {
+    ms: info.createdMs ?? 0,
+    beforeEpochMs: info.createdBeforeEpochMs ?? 0,
+    ticks: info.createdTicks ?? 0,
+  };
+}
+
+/** A create keeps the mark of automatic inheritance only if it asks for that. */
+function encodedForCreate(descriptor: Descriptor): Uint8Array {
+  return encodeDescriptor({ ...descriptor, control: descriptor.control | Control.AUTO_INHERIT_REQ });
 }
 
 export function timesOf({ info }: Found): v1.ISetAttributesRequest {
@@ -56,9 +82,10 @@ async function copySpecial(
   source: Found,
   directory: Found,
   name: string,
+  { labels }: Permissions,
 ): Promise<Found> {
   const place = placeIn(directory, name);
-  const made = { ...place, posix: labelsOf(source) };
+  const made = { ...place, posix: labels };
   const target = (await tree.ask({ stat: { ...placeOf(source), linkTarget: true } })).stat?.linkTarget;
   const { done } = await tree.change({
     ...(target
@@ -74,64 +101,91 @@ function copyOpenable(
   source: Found,
   directory: Found,
   name: string,
-  hasAcls: boolean,
+  { labels, descriptor }: Permissions,
 ): Promise<Found> {
   const place = placeIn(directory, name);
   const isDirectory = !!source.info.directory;
   const attributes = source.info.attributes ?? 0;
-  const desiredAccess = READING.desiredAccess | (hasAcls ? access.systemSecurity : 0);
+  const desiredAccess = READING.desiredAccess | (descriptor ? access.systemSecurity : 0);
   return withHandle(tree, { ...placeOf(source), ...READING, desiredAccess }, {}, async (from) => {
     const creating = {
       ...place,
       ...CREATING,
       wantDirectory: isDirectory,
-      posix: isDirectory ? labelsOf(source) : WHILE_FILLED,
+      posix: isDirectory ? labels : WHILE_FILLED,
       // A file becomes read-only with its mode.
       fileAttributes: attributes & KEPT_ATTRIBUTES & ~(isDirectory ? 0 : Attribute.READ_ONLY),
-      descriptor: hasAcls ? await descriptorOf(tree, from) : null,
+      descriptor: descriptor && encodedForCreate({ ...descriptor, sacl: await saclOf(tree, from) }),
     };
     return withHandle(tree, creating, { directoryId: idOf(directory) }, async (to, info) => {
       const copy = { ...place, info };
       if (attributes & Attribute.SPARSE_FILE) await tree.change({ setInfo: { handle: to, sparse: true } });
-      if (!isDirectory) await copyContent(tree, from, to);
+      if (!isDirectory) await copyContent(tree, from, to, source.info.size ?? 0, true);
       const { list } = await tree.ask({ list: { handle: from, streams: true } });
-      for (const stream of list?.entries ?? []) await copyStream(tree, source, copy, stream.name ?? "");
+      for (const stream of list?.entries ?? []) await copyStream(tree, source, copy, stream);
       return copy;
     });
   });
 }
 
-/** A create keeps the mark of automatic inheritance only if it asks for that. */
-async function descriptorOf(tree: OperatorTree, handle: v1.IHandleId): Promise<Uint8Array> {
-  const { stat } = await tree.ask({ stat: { handle, descriptor: true, descriptorParts: ALL_PARTS } });
-  const descriptor = decodeDescriptor(stat?.descriptor ?? new Uint8Array(0));
-  return encodeDescriptor({ ...descriptor, control: descriptor.control | Control.AUTO_INHERIT_REQ });
+async function saclOf(tree: OperatorTree, handle: v1.IHandleId): Promise<Descriptor["sacl"]> {
+  const { stat } = await tree.ask({ stat: { handle, descriptor: true, descriptorParts: SACL_PARTS } });
+  return decodeDescriptor(stat?.descriptor ?? new Uint8Array(0)).sacl;
 }
 
-function copyStream(tree: OperatorTree, source: Found, copy: Found, name: string): Promise<void> {
-  const streamOf = ({ share, path }: Found) => ({ share, path: `${streamsDirectory(path)}/${name}` });
+/** A directory has its name already, so a second run would not complete its streams. */
+function copyStream(tree: OperatorTree, source: Found, copy: Found, stream: v1.IFileInfo): Promise<void> {
+  const streamOf = ({ share, path }: Found) => ({ share, path: `${streamsDirectory(path)}/${stream.name}` });
   return withHandle(tree, { ...streamOf(source), ...READING }, {}, (from) =>
     withHandle(tree, { ...streamOf(copy), ...CREATING }, { fileId: idOf(copy) }, (to) =>
-      copyContent(tree, from, to),
+      copyContent(tree, from, to, stream.size ?? 0, !source.info.directory),
     ),
   );
 }
 
-/** Pieces of zeros become holes, so that a sparse file fits its quota again. */
-async function copyContent(tree: OperatorTree, from: v1.IHandleId, to: v1.IHandleId): Promise<void> {
-  let offset = 0;
+/** Holes are not read. Pieces of zeros become holes too, so that a sparse file fits its quota where the storage tells no ranges. */
+async function copyContent(
+  tree: OperatorTree,
+  from: v1.IHandleId,
+  to: v1.IHandleId,
+  size: number,
+  isCancellable: boolean,
+): Promise<void> {
+  let passed = 0;
   let written = 0;
-  for (let isAtEnd = false; !isAtEnd; ) {
-    const { read } = await tree.ask({ read: { handle: from, offset, length: tree.session.chunkBytesMax } });
-    const data = read?.data ?? new Uint8Array(0);
-    if (!Buffer.alloc(data.length).equals(data)) {
+  for await (const { offset, length } of piecesOf(tree, from, size)) {
+    if (isCancellable) tree.checkCancelled();
+    const data = (await tree.ask({ read: { handle: from, offset, length } })).read?.data ?? new Uint8Array(0);
+    if (data.length < length)
+      throw new HoldfastError(ErrorCode.STALE_FILE_ID, "a file of the snapshot has changed meanwhile");
+    if (!Buffer.alloc(length).equals(data)) {
       await tree.ask({ write: { handle: to, offset, data } });
-      written = offset + data.length;
+      written = offset + length;
     }
-    offset += data.length;
-    isAtEnd = !!read?.endOfFile || data.length === 0;
+    tree.advance({ bytes: offset + length - passed });
+    passed = offset + length;
   }
-  if (written < offset) await tree.change({ setInfo: { handle: to, endOfFile: offset } });
+  if (written < size) await tree.change({ setInfo: { handle: to, endOfFile: size } });
+  tree.advance({ bytes: size - passed });
+}
+
+/** The parts of a file that may hold data, each as long as one read at most. */
+async function* piecesOf(
+  tree: OperatorTree,
+  handle: v1.IHandleId,
+  size: number,
+): AsyncGenerator<{ offset: number; length: number }> {
+  const { chunkBytesMax } = tree.session;
+  if (size > 0 && size <= chunkBytesMax) return yield { offset: 0, length: size };
+  for (let end = 0, more = size > 0; more; ) {
+    const { ranges } = await tree.ask({ ranges: { handle, offset: end, length: size - end } });
+    for (const range of ranges?.ranges ?? []) {
+      end = (range.offset ?? 0) + (range.length ?? 0);
+      for (let offset = range.offset ?? 0; offset < end; offset += chunkBytesMax)
+        yield { offset, length: Math.min(chunkBytesMax, end - offset) };
+    }
+    more = !!ranges?.more;
+  }
 }
 
 async function withHandle<T>(

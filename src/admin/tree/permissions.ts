@@ -7,25 +7,41 @@ import { toBigInt } from "../../wire/index.js";
 import { parentOf } from "../../wire/paths.js";
 import { quoted } from "../../wire/shell.js";
 import type { Owner } from "./owners.js";
-import { type Found, idOf, labelsOf, nameOf, type OperatorTree, type Skipped, skippedFor } from "./tree.js";
+import {
+  type Found,
+  idOf,
+  labelsOf,
+  nameOf,
+  type OperatorTree,
+  sideBySide,
+  type Skipped,
+  skippedFor,
+} from "./tree.js";
 
 /** What is absent stays. */
 export interface PermissionChange extends Owner {
   readonly mode?: ModeChange;
+  /** A walk gives the symbolic links of users to the new owner too. */
+  readonly links?: boolean;
 }
 
 export interface Changed {
   changed: number;
+  /** Of these, the symbolic links that may lend more rights than before. */
+  links: number;
   readonly skipped: Skipped[];
 }
 
 /** A directory that is given to a user is private, unless the operator says otherwise. */
 const NEW_DIRECTORY_MODE = 0o700;
+const SET_GROUP_ID = 0o2000;
+
+export const WOULD_LEND = "it is a symbolic link, which would lend the rights of its new owner";
 
 export async function changePermissions(
   tree: OperatorTree,
   file: string,
-  { mode, ...owner }: PermissionChange,
+  { mode, links = false, ...owner }: PermissionChange,
   isRecursive: boolean,
 ): Promise<Changed> {
   const top = await tree.find(file);
@@ -38,7 +54,7 @@ export async function changePermissions(
         next: "name its target",
       },
     );
-  const result: Changed = { changed: 0, skipped: [] };
+  const result: Changed = { changed: 0, links: 0, skipped: [] };
   const hardLinks = new HardLinks();
 
   const apply = async (entry: Found, directory?: Found) => {
@@ -47,19 +63,25 @@ export async function changePermissions(
     const posix = { ...owner, ...(hasMode && { mode: mode(before.mode, !!entry.info.directory) }) };
     const after = { ...before, ...posix };
     if (directory && isDeepStrictEqual(after, before)) return;
+    // A link is followed only where its owner may go, so a user could plant one for the next owner. Root's lend all rights anyway.
+    const lendsMore = !!entry.info.posix?.symlink && ![after.uid, 0].includes(before.uid);
+    if (directory && lendsMore && !links)
+      return void result.skipped.push({ file: nameOf(entry), why: WOULD_LEND });
     if (directory && !hardLinks.isLastName(directory, entry)) return;
     // A root without a mode of its own shows that of the storage.
     await tree.setAttributes(entry, { posix: entry.path === "" ? after : posix });
     result.changed += 1;
+    if (lendsMore) result.links += 1;
   };
   // The content comes first, so that a new owner enters a directory only when the walk has left it.
   const visit = async (entry: Found, directory?: Found): Promise<void> => {
     if (isRecursive && entry.info.directory)
-      await tree.eachIn(entry, (inside) =>
-        visit(inside, entry).catch(
-          (error: unknown) => void result.skipped.push(skippedFor(nameOf(inside), error)),
-        ),
-      );
+      for await (const group of tree.groupsIn(entry))
+        await sideBySide(group, (inside) =>
+          visit(inside, entry).catch(
+            (error: unknown) => void result.skipped.push(skippedFor(nameOf(inside), error)),
+          ),
+        );
     await apply(entry, directory);
   };
 
@@ -97,12 +119,13 @@ class HardLinks {
 export async function makeOwnedDirectory(
   tree: OperatorTree,
   directory: string,
-  { mode: change, ...owner }: PermissionChange,
+  { mode: change, ...owner }: Omit<PermissionChange, "links">,
 ): Promise<void> {
   const place = parsePath(directory);
   const parent = await tree.find(nameOf({ ...place, path: parentOf(place.path) }));
   await needModes(tree, place.share);
-  const mode = change?.(NEW_DIRECTORY_MODE, true) ?? NEW_DIRECTORY_MODE;
+  const usual = NEW_DIRECTORY_MODE | (labelsOf(parent).mode & SET_GROUP_ID);
+  const mode = change?.(usual, true) ?? usual;
   const { done } = await tree.change({
     makeDirectory: { ...place, posix: { ...owner, mode } },
     expected: { directoryId: idOf(parent) },

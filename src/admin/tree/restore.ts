@@ -1,10 +1,21 @@
 /** Brings a file or a directory back from a snapshot of its share, while the share is in use. */
-import { createHash } from "node:crypto";
+import { createHash, randomBytes } from "node:crypto";
+import { isDeepStrictEqual } from "node:util";
+import { decodeDescriptor } from "../../acl/descriptor.js";
 import { parsePath } from "../../client/paths.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { baseName, isInSnapshot, parentOf, SNAPSHOTS } from "../../wire/paths.js";
 import { quoted } from "../../wire/shell.js";
-import { copyEntry, timesOf } from "./copy.js";
+import { copyEntry, isSpecial, timesOf } from "./copy.js";
+import {
+  ADMITS_MORE,
+  type Ancestors,
+  type Directory,
+  LENDS_OTHER_RIGHTS,
+  type Notice,
+  type Permissions,
+  RestoreRule,
+} from "./restore-rule.js";
 import {
   type Found,
   idOf,
@@ -14,6 +25,7 @@ import {
   orNullFor,
   placeIn,
   placeOf,
+  sideBySide,
   type Skipped,
   skippedFor,
 } from "./tree.js";
@@ -25,7 +37,7 @@ export interface RestoreOptions {
   readonly as?: string;
   /** Files that exist are replaced. A directory never is. */
   readonly replace?: boolean;
-  /** Also restores into a directory that lets other users in than it did. */
+  /** Restores the old permissions, and into any directory, even if users gain access by that. */
   readonly force?: boolean;
 }
 
@@ -35,11 +47,8 @@ export interface Restored {
   /** Files that exist, and were left alone. */
   kept: number;
   readonly skipped: Skipped[];
+  readonly notices: readonly Notice[];
 }
-
-const GROUP_SEARCHES = 0o010;
-const OTHERS_SEARCH = 0o001;
-const MORE_OPEN = "has another owner than in the snapshot, or lets more users in";
 
 const notNow = (message: string, next: string) =>
   new HoldfastError(ErrorCode.PRECONDITION_FAILED, message, { next });
@@ -62,23 +71,29 @@ export async function restore(
         next: "give a file or directory below the share's root a name without a slash",
       },
     );
-  let directory = await tree.find(`${share}:/`);
+  const root = await tree.find(`${share}:/`);
   const source = await findInSnapshots(tree, share, path, named);
   const snapshot = source.path.split("/")[1] ?? "";
-  const walk = new RestoreWalk(tree, await tree.protectionOf(share), options, snapshot);
+  const rule = new RestoreRule(await tree.protectionOf(share), !!options.force);
+  const walk = new RestoreWalk(tree, rule, !!options.replace);
+  const inSnapshot = (at: string) => tree.find(`${share}:/${SNAPSHOTS}/${snapshot}/${at}`);
+  let level = await walk.below(null, await inSnapshot(""), root);
   for (const each of parentOf(path).split("/").filter(Boolean)) {
-    const place = placeIn(directory, each);
-    const next = await tree.findIn(directory, each);
-    if (!next?.info.directory) throw notNow(`${nameOf(place)} is not a directory any more`, "restore that");
-    if (!walk.mayFill(next, await tree.find(`${share}:/${SNAPSHOTS}/${snapshot}/${place.path}`)))
-      throw notNow(
-        `${nameOf(place)} ${MORE_OPEN}`,
-        "if that is intended, use holdfast files restore --force",
-      );
-    directory = next;
+    const next = await tree.findIn(level.target, each);
+    if (!next?.info.directory)
+      throw notNow(`${nameOf(placeIn(level.target, each))} is not a directory any more`, "restore that");
+    level = await walk.below(level, await inSnapshot(next.path), next);
   }
-  await (path === "" ? walk.fill(source, directory) : walk.visit(source, directory, name));
-  if (source.info.directory || walk.result.kept === 0) return walk.result;
+  const directory = level.target;
+  const obstacle = rule.obstacle(nameOf(directory), level);
+  if (obstacle !== null)
+    throw notNow(
+      `${nameOf({ share, path: obstacle })} ${ADMITS_MORE}`,
+      "if that is intended, use holdfast files restore --force",
+    );
+  await (path === "" ? walk.fill(level) : walk.restoreOne(level, source, name));
+  if (source.info.directory || walk.counts.kept === 0)
+    return { snapshot, ...walk.counts, notices: rule.notices };
   throw notNow(
     `${nameOf(placeIn(directory, name))} exists`,
     "restore it under another name, or have it replaced",
@@ -95,12 +110,10 @@ async function findInSnapshots(
   if (all === null)
     throw notNow(`share ${share} lacks the setting snapshots`, "see docs/clients/streams-and-snapshots.md");
   const names: string[] = [];
-  for await (const { info } of tree.list(all)) names.push(info.name ?? "");
+  for await (const { info } of tree.list(all))
+    if (named === undefined || info.name === named) names.push(info.name ?? "");
   const { OBJECT_NAME_NOT_FOUND, OBJECT_PATH_NOT_FOUND, NOT_A_DIRECTORY, ACCESS_DENIED } = ErrorCode;
-  for (const name of names
-    .filter((each) => each === (named ?? each))
-    .sort()
-    .reverse()) {
+  for (const name of names.sort().reverse()) {
     // A path through a symbolic link is denied.
     const found = await tree
       .find(`${nameOf(all)}/${name}/${path}`)
@@ -116,104 +129,182 @@ async function findInSnapshots(
   );
 }
 
+/** A directory of the snapshot, and the one that gets its entries. Both are the last of their ancestors. */
+interface Level extends Ancestors {
+  readonly source: Found;
+  readonly target: Found;
+  /** The directory that has the source's path now, if that is not the target. */
+  readonly original?: Found | undefined;
+}
+
+/** An entry of the snapshot, and what stands in the present tree where it is to go. */
+interface Wanted {
+  readonly source: Found;
+  readonly name: string;
+  readonly present: Found | undefined;
+  /** As in `Level`. */
+  readonly original: Found | undefined;
+  /** An entry has its temporary name. */
+  readonly hasLeftover: boolean;
+}
+
+/** It is the same in each run, so that one removes what an earlier one has left. */
+const temporaryFor = (name: string) =>
+  `.restoring-${createHash("sha256").update(name).digest("hex").slice(0, 16)}`;
+
 /**
  * One restore. A directory is made under its name and with its permissions, and then filled. Any other entry gets its name only when
  * it is whole. So a restore that has broken off is completed by running it again.
  */
 class RestoreWalk {
-  readonly result: Restored;
+  readonly counts: Pick<Restored, "restored" | "kept" | "skipped"> = { restored: 0, kept: 0, skipped: [] };
   /** By the id in the snapshot: the first copy of each file that has several names; null if it has failed. */
-  private readonly copies = new Map<string, Promise<Found | null>>();
+  private readonly copies = new Map<string, { copy: Promise<Found | null>; permissions: Permissions }>();
 
   constructor(
     private readonly tree: OperatorTree,
-    private readonly protection: "modes" | "acls" | null,
-    private readonly options: RestoreOptions,
-    snapshot: string,
-  ) {
-    this.result = { snapshot, restored: 0, kept: 0, skipped: [] };
+    private readonly rule: RestoreRule,
+    private readonly replaces: boolean,
+  ) {}
+
+  async below(above: Level | null, source: Found, target: Found, original?: Found): Promise<Level> {
+    const path = source.path.split("/").slice(2).join("/");
+    return {
+      source,
+      target,
+      original,
+      old: [...(above?.old ?? []), { ...(await this.permissionsOf(source)), path }],
+      present: [...(above?.present ?? []), await this.presentDirectory(target)],
+    };
   }
 
-  /**
-   * With modes, a file is often private only by a directory above it, and a user may have put another in the place of that. With
-   * ACLs, a file's own decides.
-   */
-  mayFill(directory: Found, inSnapshot: Found): boolean {
-    if (this.protection !== "modes" || this.options.force) return true;
-    const [now, then] = [labelsOf(directory), labelsOf(inSnapshot)];
-    const searches = GROUP_SEARCHES | OTHERS_SEARCH;
-    const wasOpenToAll = (then.mode & searches) === searches;
-    const allowed = now.gid === then.gid || wasOpenToAll ? then.mode : 0;
-    return now.uid === then.uid && (now.mode & searches & ~allowed) === 0;
-  }
-
-  fill(source: Found, directory: Found): Promise<void> {
-    return this.tree.eachIn(source, (entry) => {
-      const name = baseName(entry.path);
-      return this.visit(entry, directory, name).catch(
-        (error: unknown) =>
-          void this.result.skipped.push(skippedFor(nameOf(placeIn(directory, name)), error)),
-      );
+  async restoreOne(level: Level, source: Found, name: string): Promise<void> {
+    const own = baseName(source.path);
+    const found = await this.tree.findAllIn(level.target, [name, temporaryFor(name), own]);
+    await this.visit(level, {
+      source,
+      name,
+      present: found.get(name),
+      original: name === own ? undefined : found.get(own),
+      hasLeftover: found.has(temporaryFor(name)),
     });
   }
 
-  async visit(source: Found, directory: Found, name: string): Promise<void> {
-    const present = await this.tree.findIn(directory, name);
-    const skip = (why: string) =>
-      void this.result.skipped.push({ file: nameOf(placeIn(directory, name)), why });
-    if (present && present.info.directory !== source.info.directory)
-      return skip(present.info.directory ? "it is a directory now" : "it is not a directory any more");
-    if (present?.info.directory)
-      return this.mayFill(present, source) ? this.fill(source, present) : skip(`it ${MORE_OPEN}`);
-    if (present && !this.options.replace) return void (this.result.kept += 1);
-    if (source.info.directory) {
-      const made = await copyEntry(this.tree, source, directory, name, this.protection === "acls");
-      await this.fill(source, made);
-      await this.tree.setAttributes(made, timesOf(source));
-    } else {
-      const first = this.copies.get(idOf(source));
-      const attempt = () => this.restoreFile(source, directory, name, first);
-      // After a failover the new owner judges handles by the share's `users`, until the operator has reached it.
-      const copy = attempt()
-        .catch(orNullFor(ErrorCode.FILE_CLOSED, ErrorCode.FILE_FORCED_CLOSED))
-        .then((made) => made ?? attempt());
-      if (!first && (source.info.linkCount ?? 1) > 1)
-        this.copies.set(
-          idOf(source),
-          copy.catch(() => null),
-        );
-      await copy;
+  async fill(level: Level): Promise<void> {
+    for await (const group of this.tree.groupsIn(level.source)) {
+      // An operator may change the directory's ACL while a long restore runs.
+      const present = [...level.present.slice(0, -1), await this.presentDirectory(level.target)];
+      await sideBySide(await this.lookUp(level, group), (wanted) =>
+        this.visit({ ...level, present }, wanted).catch(
+          (error: unknown) =>
+            void this.counts.skipped.push(skippedFor(nameOf(placeIn(level.target, wanted.name)), error)),
+        ),
+      );
     }
-    this.result.restored += 1;
   }
 
-  private async restoreFile(
-    source: Found,
+  /** With a few calls for all entries of a group. */
+  private async lookUp({ target, original }: Level, group: readonly Found[]): Promise<Wanted[]> {
+    const { tree } = this;
+    const names = group.map(({ path }) => baseName(path));
+    const present = await tree.findAllIn(target, [...names, ...names.map(temporaryFor)]);
+    const originals = original && (await tree.findAllIn(original, names));
+    return group.map((entry) => {
+      const name = baseName(entry.path);
+      return {
+        source: entry,
+        name,
+        present: present.get(name),
+        original: originals?.get(name),
+        hasLeftover: present.has(temporaryFor(name)),
+      };
+    });
+  }
+
+  private async visit(level: Level, wanted: Wanted): Promise<void> {
+    const { tree, rule, counts } = this;
+    const { source, name, present } = wanted;
+    const file = nameOf(placeIn(level.target, name));
+    const skip = (why: string) => void counts.skipped.push({ file, why });
+    const original = wanted.original?.info.directory ? wanted.original : undefined;
+    if (present && !!present.info.directory !== !!source.info.directory)
+      return skip(present.info.directory ? "it is a directory now" : "it is not a directory any more");
+    if (present?.info.directory) {
+      const inside = await this.below(level, source, present, original);
+      return rule.obstacle(file, inside) === null ? this.fill(inside) : skip(`it ${ADMITS_MORE}`);
+    }
+    if (present && !this.replaces) return void (counts.kept += 1);
+    const existing = [present, wanted.original].flatMap((each) => (each ? this.permissionsOf(each) : []));
+    const [old, ...limits] = await Promise.all([this.permissionsOf(source), ...existing]);
+    const permissions = rule.permissionsOf(file, old, level, limits);
+    if (permissions === null) return skip(LENDS_OTHER_RIGHTS);
+    if (source.info.directory) {
+      const made = await copyEntry(tree, source, level.target, name, permissions);
+      await this.fill(await this.below(level, source, made, original));
+      await tree.setAttributes(made, timesOf(source));
+    } else await this.restoreFile(level.target, wanted, permissions);
+    counts.restored += 1;
+  }
+
+  private async presentDirectory(directory: Found): Promise<Directory> {
+    return { ...(await this.permissionsOf(directory)), path: directory.path };
+  }
+
+  private async permissionsOf(entry: Found): Promise<Permissions> {
+    const { directory, posix } = entry.info;
+    const type = directory ? "directory" : posix?.symlink ? "link" : "other";
+    const labels = labelsOf(entry);
+    if (this.rule.protection !== "acls" || isSpecial(entry)) return { type, labels, descriptor: null };
+    const request = { stat: { ...placeOf(entry), descriptor: true }, expected: { fileId: idOf(entry) } };
+    const bytes = (await this.tree.ask(request)).stat?.descriptor;
+    return { type, labels, descriptor: decodeDescriptor(bytes ?? new Uint8Array(0)) };
+  }
+
+  /** The names of a file stay one file, unless the rule gives them different permissions. */
+  private async restoreFile(directory: Found, wanted: Wanted, permissions: Permissions): Promise<void> {
+    const { source } = wanted;
+    const first = this.copies.get(idOf(source));
+    const linked = first && isDeepStrictEqual(first.permissions, permissions) ? first.copy : null;
+    const attempt = () => this.placeFile(directory, wanted, permissions, linked);
+    // After a failover the new owner judges handles by the share's `users`, until the operator has reached it.
+    const copy = attempt()
+      .catch(orNullFor(ErrorCode.FILE_CLOSED, ErrorCode.FILE_FORCED_CLOSED))
+      .then((made) => made ?? attempt());
+    if (!first && (source.info.linkCount ?? 1) > 1)
+      this.copies.set(idOf(source), { copy: copy.catch(() => null), permissions });
+    await copy;
+  }
+
+  private async placeFile(
     directory: Found,
-    name: string,
-    first?: Promise<Found | null>,
+    { source, name, present, hasLeftover }: Wanted,
+    permissions: Permissions,
+    first: Promise<Found | null> | null,
   ): Promise<Found> {
     const { tree } = this;
-    // It is the same in each run, so that one removes what an earlier one has left.
-    const temporary = `.restoring-${createHash("sha256").update(name).digest("hex").slice(0, 16)}`;
-    const removeTemporary = () =>
-      tree
-        .change({ remove: placeIn(directory, temporary), expected: { directoryId: idOf(directory) } })
-        .catch(orNullFor(ErrorCode.OBJECT_NAME_NOT_FOUND));
-    await removeTemporary();
+    /** False if the name is still taken. */
+    const remove = (temporary: string) =>
+      tree.change({ remove: placeIn(directory, temporary), expected: { directoryId: idOf(directory) } }).then(
+        () => true,
+        (error: unknown) => HoldfastError.from(error).code === ErrorCode.OBJECT_NAME_NOT_FOUND,
+      );
+    // A user can make a directory of the usual name, or keep a file of it open.
+    const isFree = !hasLeftover || (await remove(temporaryFor(name)));
+    const temporary = temporaryFor(isFree ? name : randomBytes(16).toString("hex"));
     try {
       const linked = await first;
       const copy =
         (linked && (await this.link(linked, directory, temporary))) ??
-        (await copyEntry(tree, source, directory, temporary, this.protection === "acls"));
+        (await copyEntry(tree, source, directory, temporary, permissions));
       const { path } = placeIn(directory, name);
       await tree.change({
-        rename: { ...placeOf(copy), targetPath: path, replace: !!this.options.replace },
+        // The rule has not seen a file that has come since.
+        rename: { ...placeOf(copy), targetPath: path, replace: present !== undefined },
         expected: { fileId: idOf(copy), targetDirectoryId: idOf(directory) },
       });
       return { ...copy, path };
     } catch (error) {
-      await removeTemporary().catch(() => null);
+      await remove(temporary);
       throw error;
     }
   }

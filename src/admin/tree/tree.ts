@@ -4,6 +4,7 @@ import { parsePath } from "../../client/paths.js";
 import { engineOf, type Session } from "../../client/session.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
+import type { Protection } from "./restore-rule.js";
 
 /** A file of any type, as it was when it was found. */
 export interface Found {
@@ -18,8 +19,23 @@ export interface Skipped {
   readonly why: string;
 }
 
+/** How far a walk has come. */
+export interface WalkProgress {
+  /** Entries that it has looked at, changed or not. */
+  readonly files: number;
+  /** Of the files that it has copied, holes included. */
+  readonly bytes: number;
+}
+
+/** The one who has started a walk. */
+export interface Watcher {
+  /** Ends the walk with CANCELLED. Each file is then either done or as it was. */
+  readonly signal?: AbortSignal;
+  readonly onProgress?: (progress: WalkProgress) => void;
+}
+
 /** Each change waits for commits and fsyncs, which several can share. */
-const AT_ONCE = 16;
+const AT_ONCE = 32;
 
 export const nameOf = ({ share, path }: Omit<Found, "info">): string => `${share}:/${path}`;
 export const placeOf = ({ share, path }: Found): Omit<Found, "info"> => ({ share, path });
@@ -53,11 +69,13 @@ export function orNullFor(...codes: readonly ErrorCode[]): (error: unknown) => n
  */
 export class OperatorTree {
   private readonly options: CallOptions;
+  private progress: WalkProgress = { files: 0, bytes: 0 };
 
   /** `deadlineMs` is for each call. Default: the session's. */
   constructor(
     readonly session: Session,
     deadlineMs?: number,
+    private readonly watcher: Watcher = {},
   ) {
     this.options = deadlineMs === undefined ? {} : { deadlineMs };
   }
@@ -97,20 +115,41 @@ export class OperatorTree {
     for await (const info of pages) yield { ...placeIn(directory, info.name ?? ""), info };
   }
 
-  /** Visits files side by side, and directories one at a time. An error is thrown once no visit runs any more. */
-  async eachIn(directory: Found, visit: (entry: Found) => Promise<void>): Promise<void> {
+  /** Those of these names that a directory has. */
+  async findAllIn(directory: Found, names: readonly string[]): Promise<Map<string, Found>> {
+    const expected = { fileId: idOf(directory) };
+    const { list } = await this.ask({ list: { ...placeOf(directory), names: [...names] }, expected });
+    const found = (list?.entries ?? []).map((info) => ({ ...placeIn(directory, info.name ?? ""), info }));
+    return new Map(found.map((entry) => [entry.info.name ?? "", entry]));
+  }
+
+  /** A directory's entries for a walk: the files in groups to be handled side by side, and then each directory alone. */
+  async *groupsIn(directory: Found): AsyncGenerator<readonly Found[]> {
     const files: Found[] = [];
-    const directories: Found[] = [];
-    const visitFiles = async () => {
-      for (const result of await Promise.allSettled(files.splice(0).map(visit)))
-        if (result.status === "rejected") throw result.reason;
-    };
+    const directories: Found[][] = [];
     for await (const entry of this.list(directory)) {
-      (entry.info.directory ? directories : files).push(entry);
-      if (files.length === AT_ONCE) await visitFiles();
+      if (entry.info.directory) directories.push([entry]);
+      else if (files.push(entry) === AT_ONCE) yield* this.counted(files.splice(0));
     }
-    await visitFiles();
-    for (const entry of directories) await visit(entry);
+    for (const group of [files, ...directories]) if (group.length > 0) yield* this.counted(group);
+  }
+
+  private *counted(group: readonly Found[]): Generator<readonly Found[]> {
+    this.checkCancelled();
+    yield group;
+    this.advance({ files: group.length });
+  }
+
+  advance({ files = 0, bytes = 0 }: Partial<WalkProgress>): void {
+    this.progress = { files: this.progress.files + files, bytes: this.progress.bytes + bytes };
+    this.watcher.onProgress?.(this.progress);
+  }
+
+  checkCancelled(): void {
+    if (this.watcher.signal?.aborted)
+      throw new HoldfastError(ErrorCode.CANCELLED, `cancelled after ${this.progress.files} files`, {
+        next: "run it again to finish it",
+      });
   }
 
   async setAttributes(file: Found, attributes: v1.ISetAttributesRequest): Promise<void> {
@@ -121,7 +160,7 @@ export class OperatorTree {
   }
 
   /** What decides about single files in a share. */
-  async protectionOf(share: string): Promise<"modes" | "acls" | null> {
+  async protectionOf(share: string): Promise<Protection> {
     const response = await this.ask({ stat: { share, path: "", descriptor: true } }).catch(
       orNullFor(ErrorCode.NOT_SUPPORTED),
     );
@@ -129,9 +168,25 @@ export class OperatorTree {
   }
 }
 
+/** An error is thrown once no visit runs any more. */
+export async function sideBySide<T>(all: readonly T[], visit: (each: T) => Promise<void>): Promise<void> {
+  for (const result of await Promise.allSettled(all.map(visit)))
+    if (result.status === "rejected") throw result.reason;
+}
+
+const MOVED = "it or its directory was moved or removed meanwhile";
+const TAKEN = "a client has taken its name meanwhile";
+
 const WHY_SKIPPED: ReadonlyMap<ErrorCode, string> = new Map([
-  [ErrorCode.STALE_FILE_ID, "it or its directory was moved or removed meanwhile"],
-  [ErrorCode.OBJECT_NAME_COLLISION, "a client has taken its name meanwhile"],
+  [ErrorCode.STALE_FILE_ID, MOVED],
+  [ErrorCode.OBJECT_NAME_NOT_FOUND, MOVED],
+  [ErrorCode.OBJECT_PATH_NOT_FOUND, MOVED],
+  [ErrorCode.OBJECT_NAME_COLLISION, TAKEN],
+  [ErrorCode.FILE_IS_A_DIRECTORY, TAKEN],
+  [ErrorCode.NOT_A_DIRECTORY, TAKEN],
+  [ErrorCode.DIRECTORY_NOT_EMPTY, TAKEN],
+  [ErrorCode.CANNOT_DELETE, "it is read-only"],
+  [ErrorCode.LIMIT_EXCEEDED, "it exceeds a limit, such as the size of an ACL"],
   [ErrorCode.SHARING_VIOLATION, "it is in use"],
   [ErrorCode.DELETE_PENDING, "it is being deleted"],
   [ErrorCode.ACCESS_DENIED, "the nodes may not use it"],

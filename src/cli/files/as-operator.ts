@@ -5,19 +5,44 @@ import {
   changePermissions,
   makeOwnedDirectory,
   type PermissionChange,
+  WOULD_LEND,
 } from "../../admin/tree/permissions.js";
 import { restore, type RestoreOptions } from "../../admin/tree/restore.js";
+import { namedNotices } from "../../admin/tree/restore-notices.js";
 import { type Found, labelsOf, OperatorTree, type Skipped } from "../../admin/tree/tree.js";
+import type { Session } from "../../client/index.js";
 import { octalMode, parseMode } from "../../modes/mode-text.js";
 import { printable } from "../../wire/format.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { printListing, printResponse } from "../output.js";
+import { Counter } from "../progress.js";
 import { COLUMNS, toRow } from "./rows.js";
-import { remote, withSession } from "./session.js";
+import { type OnInterrupt, remote, withSession } from "./session.js";
 
 function withTree<T>(context: CliContext, run: (tree: OperatorTree) => Promise<T>): Promise<T> {
   return withSession(context, (session) => run(new OperatorTree(session, context.fileTimeoutMs)), true);
+}
+
+/** Shows the progress. An interrupt lets the files in flight be completed or taken back. */
+function withWalk<T>(context: CliContext, run: (tree: OperatorTree) => Promise<T>): Promise<T> {
+  const walk = async (session: Session, onInterrupt: OnInterrupt) => {
+    const counter = new Counter(process.stderr);
+    const cancel = new AbortController();
+    const running = run(
+      new OperatorTree(session, context.fileTimeoutMs, {
+        signal: cancel.signal,
+        onProgress: ({ files, bytes }) => counter.at(files, bytes),
+      }),
+    );
+    onInterrupt(() => {
+      counter.end();
+      cancel.abort();
+      return running.catch(() => context.say("Next: run it again to finish it"));
+    });
+    return running.finally(() => counter.end());
+  };
+  return withSession(context, walk, true);
 }
 
 /** `holdfast files ls -l`. */
@@ -53,8 +78,9 @@ export async function chown(
   owner: string,
   file: string,
   isRecursive: boolean,
+  links = false,
 ): Promise<number> {
-  return change(context, remote(file), await parseOwner(context, owner), isRecursive);
+  return change(context, remote(file), { ...(await parseOwner(context, owner)), links }, isRecursive);
 }
 
 /** `holdfast files chmod`. */
@@ -73,13 +99,18 @@ async function change(
   wanted: PermissionChange,
   isRecursive: boolean,
 ): Promise<number> {
-  const result = await withTree(context, (tree) => changePermissions(tree, file, wanted, isRecursive));
+  const result = await withWalk(context, (tree) => changePermissions(tree, file, wanted, isRecursive));
   printResponse(
     context,
     { kind: "PermissionChange", file, ...result },
     printable(`${file}: ${result.changed} changed`),
   );
-  return exitCodeAfter(context, result.skipped);
+  if (result.links > 0)
+    context.say(`warning: symbolic links that now lend the rights of their new owner: ${result.links}`);
+  const code = exitCodeAfter(context, result.skipped);
+  if (result.skipped.some(({ why }) => why === WOULD_LEND))
+    context.say("Next: check where these links lead, and run it again with --links");
+  return code;
 }
 
 /** `holdfast files mkdir` with an owner or a mode. */
@@ -102,9 +133,13 @@ export async function restoreFile(
   file: string,
   options: RestoreOptions,
 ): Promise<number> {
-  const result = await withTree(context, (tree) => restore(tree, remote(file), options));
+  const { result, warnings } = await withWalk(context, async (tree) => {
+    const result = await restore(tree, remote(file), options);
+    return { result, warnings: await namedNotices(context, tree.session, result.notices) };
+  });
   const text = `${file}: ${result.restored} restored from ${result.snapshot}; ${result.kept} already existed`;
   printResponse(context, { kind: "FileRestore", file, ...result }, printable(text));
+  for (const warning of warnings) context.say(printable(`warning: ${warning}`));
   return exitCodeAfter(context, result.skipped);
 }
 

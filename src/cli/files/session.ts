@@ -4,8 +4,8 @@ import type { Session } from "../../client/index.js";
 import { openOperatorSession, openSession } from "../connect.js";
 import { type CliContext, usageError } from "../context.js";
 
-/** Takes back at an interrupt what would be left behind; answers how to forget it. */
-export type OnInterrupt = (undo: () => void) => () => void;
+/** Takes back at an interrupt what would be left behind; answers how to forget it. The session lasts until `undo` has settled. */
+export type OnInterrupt = (undo: () => unknown) => () => void;
 
 /** What ends a command from outside, with the number that its exit code has above 128. */
 const INTERRUPTS = { SIGHUP: 1, SIGINT: 2, SIGTERM: 15 } as const;
@@ -27,16 +27,18 @@ export async function withSession<T>(
     // For finding a node: a cluster that is not there shall not take minutes to say so. Calls have their own.
     deadlineMs: context.timeoutMs,
   });
-  const undos = new Set<() => void>();
+  const undos = new Set<() => unknown>();
   let interrupted = false;
   const stop = (signal: keyof typeof INTERRUPTS) => {
     // A second one waits for nothing.
     if (interrupted) process.exit(128 + INTERRUPTS[signal]);
     interrupted = true;
-    for (const undo of undos) undo();
+    const undone = Promise.allSettled([...undos].map(async (undo) => undo()));
     context.say("interrupted");
     // Handles and locks go at once instead of at the session's timeout.
-    void session.close({ deadlineMs: 5_000 }).finally(() => process.exit(128 + INTERRUPTS[signal]));
+    void undone
+      .then(() => session.close({ deadlineMs: 5_000 }))
+      .finally(() => process.exit(128 + INTERRUPTS[signal]));
   };
   const signals = Object.keys(INTERRUPTS) as (keyof typeof INTERRUPTS)[];
   for (const signal of signals) process.on(signal, stop);

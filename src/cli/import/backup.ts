@@ -5,8 +5,11 @@
 import { spawnSync } from "node:child_process";
 import { lchownSync, linkSync, lstatSync, readlinkSync, renameSync, rmSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { noticeText } from "../../admin/tree/restore-notices.js";
+import type { Notice, Protection } from "../../admin/tree/restore-rule.js";
 import { closing } from "../../runtime/closing.js";
 import { realRandom } from "../../runtime/index.js";
+import type { OpenDirectory } from "../../vfs/api.js";
 import { extendedAttributes, NTACL } from "../../vfs/extended-attributes.js";
 import { streamsAttribute } from "../../vfs/metadata.js";
 import { removeIfThere, statIfThere, unless } from "../../vfs/names.js";
@@ -23,6 +26,7 @@ import { STREAMS } from "../../wire/paths.js";
 import { type CliContext, usageError } from "../context.js";
 import { printResponse } from "../document.js";
 import { EXIT } from "../exit-codes.js";
+import { applyRule, directoriesTo, type Restoring } from "./backup-permissions.js";
 import { noAttributes } from "./files.js";
 import { type Entry, shown, walk } from "./walk.js";
 
@@ -30,6 +34,7 @@ export interface ImportBackupOptions {
   readonly from: string;
   readonly into: string;
   readonly as?: string;
+  readonly force?: boolean;
   readonly apply?: boolean;
 }
 
@@ -57,13 +62,25 @@ export function importBackup(
     withPlace(options.into, options.as ?? path, async (target) => {
       await checkSource(source, target);
       await checkFree(target);
-      const withoutStreams = apply ? await restore(source, target) : [];
+      const { notices, withoutStreams } = await inDirectoryOf(target, async (opened) => {
+        const restoring = {
+          protection: await protectionOf(opened),
+          force: !!options.force,
+          backup: source.vfs,
+          share: opened.vfs,
+          from: source.path,
+          to: target.path,
+        };
+        const notices = await applyRule(restoring);
+        return apply ? restore(source, opened, restoring) : { notices, withoutStreams: [] };
+      });
       const restored = join(target.root, target.path);
       printResponse(
         context,
-        { kind: "BackupImport", applied: apply, path: restored, withoutStreams },
+        { kind: "BackupImport", applied: apply, path: restored, withoutStreams, notices },
         printable(`${restored} ${apply ? "was" : "would be"} restored`),
       );
+      for (const notice of notices) context.say(printable(`warning: ${noticeText(notice)}`));
       for (const file of withoutStreams)
         context.say(printable(`warning: ${file}: its named streams are not in the backup's ${STREAMS}`));
       if (!apply) context.say("Dry run. To restore it, add --apply.");
@@ -114,41 +131,72 @@ async function checkFree({ root, vfs, path }: Place): Promise<void> {
     throw rejected(`${join(root, path)} exists`, "remove it through a client, or add --as PATH");
 }
 
-/** Returns the files whose streams the backup lacks. The work directory is beside the target, since no rename crosses a quota. */
-async function restore(source: Place, target: Place): Promise<string[]> {
-  const { path } = target;
-  const { vfs, close } = await target.vfs.openDirectory(parentOf(path));
+/** Opens each directory from the one above it. So those that the rule sees are those that get the entry, whatever users rename. */
+async function inDirectoryOf<T>(place: Place, use: (opened: Place) => Promise<T>): Promise<T> {
+  const opened: OpenDirectory[] = [];
+  let { vfs } = place;
   try {
-    const work = join(parentOf(path), `${RESERVED_PREFIX}-restore-${newStreamsId(realRandom)}`);
-    await vfs.makeDirectory(work, 0o700);
-    return await vfs.at(`${work}/entry`, path, async (staged) => {
-      const { uid, mode } = statSync(dirname(staged));
-      if (uid !== 0 || (mode & 0o077) !== 0)
-        throw rejected(`${work} is not root's alone`, "mount the storage without root_squash");
-      const record = ownerRecordOf(staged);
-      try {
-        await copy(source.vfs, source.path, staged);
-        const hasRecord = (await source.vfs.stat(ownerRecordOf(source.path))) !== null;
-        if (hasRecord) await copy(source.vfs, ownerRecordOf(source.path), record);
-        const withoutStreams = await copyStreams(source, target, staged);
-        run("sync", "--file-system", target.root);
-        await checkFree({ ...target, vfs });
-        await removeIfThere(vfs, ownerRecordOf(path));
-        await vfs.at(path, path, async (name) => {
-          if (hasRecord) renameSync(record, ownerRecordOf(name));
-          // Unlike a rename, a link never replaces what a client has made meanwhile.
-          (lstatSync(staged).isDirectory() ? renameSync : linkSync)(staged, name);
-        });
-        await vfs.syncDirectory(parentOf(path));
-        return withoutStreams;
-      } finally {
-        for (const name of [staged, record]) rmSync(name, { recursive: true, force: true });
-        await vfs.removeDirectory(work);
-      }
-    });
+    for (const path of directoriesTo(place.path)) {
+      const directory = await vfs.openDirectory(path);
+      opened.push(directory);
+      vfs = directory.vfs;
+    }
+    return await use({ ...place, vfs });
   } finally {
-    close();
+    for (const { close } of opened) close();
   }
+}
+
+/** A tree has no mark below cluster version 12. */
+async function protectionOf({ root, vfs, path }: Place): Promise<Protection> {
+  const marked = (await readMarks(root)).map(({ protection }) => protection);
+  if (marked.length > 0) return marked.includes("acls") ? "acls" : "modes";
+  const system = (await extendedAttributes()) ?? noAttributes();
+  for (const [protection, attribute] of [
+    ["acls", NTACL],
+    ["modes", LABELS],
+  ] as const)
+    for (const at of directoriesTo(path))
+      if ((await vfs.at(at, at, (name) => system.getOwn(name, attribute))) !== null) return protection;
+  return null;
+}
+
+/** The work directory is beside the target, since no rename crosses a quota. */
+async function restore(
+  source: Place,
+  target: Place,
+  restoring: Restoring,
+): Promise<{ notices: readonly Notice[]; withoutStreams: string[] }> {
+  const { vfs, path } = target;
+  const work = join(parentOf(path), `${RESERVED_PREFIX}-restore-${newStreamsId(realRandom)}`);
+  await vfs.makeDirectory(work, 0o700);
+  return vfs.at(`${work}/entry`, path, async (staged) => {
+    const { uid, mode } = statSync(dirname(staged));
+    if (uid !== 0 || (mode & 0o077) !== 0)
+      throw rejected(`${work} is not root's alone`, "mount the storage without root_squash");
+    const record = ownerRecordOf(staged);
+    try {
+      await copy(source.vfs, source.path, staged);
+      const hasRecord = (await source.vfs.stat(ownerRecordOf(source.path))) !== null;
+      if (hasRecord) await copy(source.vfs, ownerRecordOf(source.path), record);
+      const withoutStreams = await copyStreams(source, target, staged);
+      // Only now, since permissions may have changed during a long copy.
+      const notices = await applyRule(restoring, `${work}/entry`);
+      run("sync", "--file-system", target.root);
+      await checkFree(target);
+      await removeIfThere(vfs, ownerRecordOf(path));
+      await vfs.at(path, path, async (name) => {
+        if (hasRecord) renameSync(record, ownerRecordOf(name));
+        // Unlike a rename, a link never replaces what a client has made meanwhile.
+        (lstatSync(staged).isDirectory() ? renameSync : linkSync)(staged, name);
+      });
+      await vfs.syncDirectory(parentOf(path));
+      return { notices, withoutStreams };
+    } finally {
+      for (const name of [staged, record]) rmSync(name, { recursive: true, force: true });
+      await vfs.removeDirectory(work);
+    }
+  });
 }
 
 /** It has no timeout, since a directory may be of any size. */

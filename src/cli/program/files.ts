@@ -113,20 +113,23 @@ export function addFiles(program: Command): void {
 }
 
 function addForOperators(files: Command): void {
-  for (const [name, what, example] of [
-    ["chown", "owner", "anna:staff"],
-    ["chmod", "mode", "u=rwX,go="],
-  ] as const)
+  const change = (name: string, what: string, example: string) =>
     addCommand(files, `${name} <${what}> <file>`, {
       does: `Change a file's ${what}; for operators`,
       examples: [`holdfast files ${name} -R ${example} home:/anna`],
-    })
-      .option("-R, --recursive", "also everything in a directory")
-      .action(
-        action<[string, string, { recursive?: boolean }]>(async (context, value, file, o) =>
-          (await asOperator())[name](context, value, file, o.recursive ?? false),
-        ),
-      );
+    }).option("-R, --recursive", "also everything in a directory");
+  change("chown", "owner", "anna:staff")
+    .option("--links", "also users' symbolic links, which lend the owner's rights")
+    .action(
+      action<[string, string, { recursive?: boolean; links?: boolean }]>(async (context, owner, file, o) =>
+        (await asOperator()).chown(context, owner, file, o.recursive ?? false, o.links),
+      ),
+    );
+  change("chmod", "mode", "u=rwX,go=").action(
+    action<[string, string, { recursive?: boolean }]>(async (context, mode, file, o) =>
+      (await asOperator()).chmod(context, mode, file, o.recursive ?? false),
+    ),
+  );
   addCommand(files, "restore <file>", {
     does: "Copy files back from a snapshot; for operators",
     examples: ["holdfast files restore home:/anna/thesis"],
@@ -134,7 +137,7 @@ function addForOperators(files: Command): void {
     .option("--snapshot <name>", "default: the newest that has it")
     .option("--as <name>", "another name in its directory")
     .option("--replace", "replace files that exist")
-    .option("--force", "also into directories that now admit other users")
+    .option("--force", "restore the old permissions, even if users gain access")
     .action(
       action<[string, RestoreOptions]>(async (context, file, o) =>
         (await asOperator()).restoreFile(context, file, o),

@@ -79,11 +79,13 @@ export function addImport(program: Command): void {
   addCommand(parent, "backup <path>", {
     does: "Copy a file or directory from a snapshot or backup into its share",
     examples: ["holdfast import backup anna/thesis --from /backup/home --into /srv/home --apply"],
-    notes: "It keeps permissions and streams, follows no link, and replaces nothing.",
+    notes:
+      "It keeps streams and the permissions that the tree still allows, follows no\nlink, and replaces nothing.",
   })
     .requiredOption("--from <directory>", "the top of the snapshot or copy")
     .requiredOption("--into <directory>", "the share's directory")
     .option("--as <path>", "restore it under another path in the share")
+    .option("--force", "restore the old permissions, even if users gain access")
     .option("--apply", "restore it")
     .action(
       action<[string, ImportBackupOptions]>(async (context, path, o) =>

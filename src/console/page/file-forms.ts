@@ -1,7 +1,7 @@
 /** The forms that use an operator's rights to all files. */
 import type { PermissionsView, TreeChanged } from "../picture.js";
 import { el, labelled, textInput } from "./dom.js";
-import { ask, askForm } from "./question.js";
+import { ask, askForm, askWalk } from "./question.js";
 import { visible } from "./words.js";
 
 type Refresh = () => Promise<void>;
@@ -9,6 +9,7 @@ type Refresh = () => Promise<void>;
 const SKIPPED_SHOWN = 20;
 const at = (path: string) => `path=${encodeURIComponent(path)}`;
 const note = (text: string) => el("p", { class: "faint" }, text);
+const progressLine = () => el("p", { class: "faint", role: "status" });
 
 /** Inputs for owner, group and mode. `unlessTyped` is what an empty one stands for. */
 export function permissionInputs(unlessTyped: PermissionsView): { root: Element; value(): PermissionsView } {
@@ -50,16 +51,17 @@ export function askPermissions(
 ): void {
   const inputs = permissionInputs(present);
   const all = el("input", { type: "checkbox" });
+  const progress = progressLine();
   const content = [
     inputs.root,
     note("What you leave empty stays. A mode is like 750 or u=rwX,go=."),
     ...(isDirectory ? [el("label", { class: "check" }, all, "Also everything in it")] : []),
+    progress,
   ];
   askForm(`Permissions of ${path}`, content, "Save", async () => {
     const body = { ...inputs.value(), recursive: all.checked ? "1" : "" };
-    const result = await ask<TreeChanged>("POST", `/permissions?${at(path)}`, body);
-    await refresh();
-    return all.checked ? outcome(result) : undefined;
+    const result = await askWalk(`/permissions?${at(path)}`, body, progress).finally(() => void refresh());
+    return all.checked || result.warnings.length > 0 ? outcome(result) : undefined;
   });
 }
 
@@ -69,23 +71,24 @@ export function askRestore(what: string | ((name: string) => string), refresh: R
   const name = textInput({ required: true, placeholder: "of a file or directory that was here" });
   const as = textInput({ placeholder: "its own name" });
   const replace = el("input", { type: "checkbox" });
+  const progress = progressLine();
   const content = [
     isChosen ? el("p", { class: "path" }, visible(what)) : labelled("Name", name),
     labelled("Restore as", as),
     note(
-      `It comes back ${isChosen ? "" : "from the newest snapshot that has it, "}with its owner and permissions.`,
+      `It comes back ${isChosen ? "" : "from the newest snapshot that has it, "}with the permissions that the share still allows.`,
     ),
     el("label", { class: "check" }, replace, "Replace files that exist"),
+    progress,
   ];
   askForm("Restore from a snapshot", content, "Restore", async () => {
     const body = { as: as.value, replace: replace.checked ? "1" : "" };
-    const result = await ask<TreeChanged>("POST", `/restore?${at(isChosen ? what : what(name.value))}`, body);
-    await refresh();
-    return outcome(result);
+    const url = `/restore?${at(isChosen ? what : what(name.value))}`;
+    return outcome(await askWalk(url, body, progress).finally(() => void refresh()));
   });
 }
 
-function outcome({ summary, skipped }: TreeChanged): Element {
+function outcome({ summary, skipped, warnings }: TreeChanged): Element {
   const lines = skipped
     .slice(0, SKIPPED_SHOWN)
     .map(({ file, why }) => el("li", {}, visible(`${file}: ${why}`)));
@@ -94,5 +97,6 @@ function outcome({ summary, skipped }: TreeChanged): Element {
     {},
     el("p", {}, summary, skipped.length > 0 && ` ${skipped.length} skipped:`),
     skipped.length > 0 && el("ul", { class: "effects" }, ...lines),
+    ...warnings.slice(0, SKIPPED_SHOWN).map((warning) => el("p", { class: "trouble" }, visible(warning))),
   );
 }

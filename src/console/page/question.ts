@@ -1,24 +1,59 @@
-import type { Change, Plan } from "../picture.js";
+import type { Change, Plan, TreeChanged, WalkLine } from "../picture.js";
 import { button, el, pathText } from "./dom.js";
 import { urlOf } from "./live.js";
 import { visible } from "./words.js";
 
 /** Sends something that changes the cluster or its files; throws what the response says is wrong. */
 export async function ask<Answer>(method: string, url: string, body?: unknown): Promise<Answer> {
+  const response = await send(method, url, body);
+  return (await response.json().catch(() => ({ error: NO_RESPONSE }))) as Answer;
+}
+
+/** The same for the walk of a tree, whose progress goes to `status`. Closing the dialog cancels it. */
+export async function askWalk(url: string, body: unknown, status: Element): Promise<TreeChanged> {
+  const cancel = new AbortController();
+  const abort = () => cancel.abort();
+  dialog().addEventListener("close", abort);
+  try {
+    const response = await send("POST", url, body, "application/x-ndjson", cancel.signal);
+    const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
+    for (let rest = ""; ; ) {
+      const part = await reader?.read().catch(() => null);
+      if (!part || part.done) throw new Error("It was interrupted. Run it again to finish it.");
+      const lines = (rest + part.value).split("\n");
+      rest = lines.pop() ?? "";
+      for (const { progress, result, error } of lines.map((line) => JSON.parse(line) as WalkLine)) {
+        if (result) return result;
+        if (error) throw new Error(error);
+        status.textContent = `${progress} so far. Cancel stops it, and a second run finishes it.`;
+      }
+    }
+  } finally {
+    dialog().removeEventListener("close", abort);
+    status.textContent = "";
+  }
+}
+
+const NO_RESPONSE = "the console does not respond";
+
+async function send(
+  method: string,
+  url: string,
+  body: unknown,
+  accept = "*/*",
+  signal: AbortSignal | null = null,
+): Promise<Response> {
   const response = await fetch(urlOf(url), {
     method,
-    headers: { "x-holdfast-console": "1", "content-type": "application/json" },
+    headers: { "x-holdfast-console": "1", "content-type": "application/json", accept },
+    signal,
     ...(body === undefined ? {} : { body: JSON.stringify(body) }),
   }).catch(() => {
     throw new Error("There was no response. Check whether the change was applied, and try again.");
   });
-  const answer = (await response
-    .json()
-    .catch(() => ({ error: "the console does not respond" }))) as Answer & {
-    error?: string;
-  };
-  if (!response.ok) throw new Error(answer.error ?? response.statusText);
-  return answer;
+  if (response.ok) return response;
+  const { error } = (await response.json().catch(() => ({ error: NO_RESPONSE }))) as { error?: string };
+  throw new Error(error ?? response.statusText);
 }
 
 const dialog = () => document.getElementById("question") as HTMLDialogElement;
