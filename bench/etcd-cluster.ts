@@ -4,12 +4,16 @@ import protobuf from "protobufjs";
 import { freeBasePort } from "./ports.js";
 import { Child, waitFor } from "./processes.js";
 
-/** The few fields of etcd's v3 API that a put and a status need, in our own words. */
+/** The few fields of etcd's v3 API that a put, a lock and a status need, in our own words. */
 const root = protobuf.Root.fromJSON({
   nested: {
     Put: {
       fields: { key: { type: "bytes", id: 1 }, value: { type: "bytes", id: 2 } },
     },
+    Lease: { fields: { seconds: { type: "int64", id: 1 }, id: { type: "int64", id: 2 } } },
+    Lock: { fields: { name: { type: "bytes", id: 1 }, lease: { type: "int64", id: 2 } } },
+    LockReply: { fields: { key: { type: "bytes", id: 2 } } },
+    Unlock: { fields: { key: { type: "bytes", id: 1 } } },
     PutReply: { fields: {} },
     Status: { fields: {} },
     Header: { fields: { memberId: { type: "uint64", id: 2 } } },
@@ -37,6 +41,8 @@ export interface EtcdCluster {
   readonly leader: Child;
   readonly followers: readonly Child[];
   put(key: string, value: Uint8Array): Promise<void>;
+  /** A client of the lock service with a lease of its own. Its function takes a lock and releases it. */
+  locker(member: number): Promise<(name: string) => Promise<void>>;
   stop(): Promise<void>;
 }
 
@@ -76,12 +82,29 @@ export async function startEtcd(directory: string): Promise<EtcdCluster> {
       leader: children[at] as Child,
       followers: children.filter((_, i) => i !== at),
       put: (key, value) => unary(client, ETCD_PUT_PATH, encodePut(key, value), 10_000).then(() => undefined),
+      locker(member) {
+        const options = { "grpc.enable_http_proxy": 0, "grpc.use_local_subchannel_pool": 1 };
+        const own = new Client(addresses[member] as string, credentials.createInsecure(), options);
+        return locker(own, clients.push(own));
+      },
       stop,
     };
   } catch (error) {
     await stop();
     throw error;
   }
+}
+
+const LEASE_SECONDS = 3_600;
+
+async function locker(client: Client, lease: number): Promise<(name: string) => Promise<void>> {
+  const call = (path: string, type: string, message: object) =>
+    unary(client, path, Buffer.from(root.lookupType(type).encode(message).finish()), 30_000);
+  await call("/etcdserverpb.Lease/LeaseGrant", "Lease", { seconds: LEASE_SECONDS, id: lease });
+  return async (name) => {
+    const held = await call("/v3lockpb.Lock/Lock", "Lock", { name: Buffer.from(name), lease });
+    await call("/v3lockpb.Lock/Unlock", "Unlock", root.lookupType("LockReply").decode(held));
+  };
 }
 
 /** Member ids need all 64 bits: a number, a bigint or protobufjs's own object, as it was read. */

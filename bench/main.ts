@@ -13,6 +13,7 @@ import { isInstalled } from "./h2load.js";
 import { startHoldfast } from "./holdfast-cluster.js";
 import { handleLoad } from "./handle-load.js";
 import { h2Load, keyServer, PLACES, type Plan, streamLoad, unaryLoad } from "./holdfast-load.js";
+import { lockLoad } from "./lock-load.js";
 import { publish } from "./markdown.js";
 import { machine, print, throughputTable } from "./report.js";
 import { inTurns, type Series } from "./turns.js";
@@ -27,6 +28,7 @@ const { values } = parseArgs({
     "no-etcd": { type: "boolean", default: false },
     "no-unary": { type: "boolean", default: false },
     "stream-only": { type: "boolean", default: false },
+    "locks-only": { type: "boolean", default: false },
     json: { type: "string", default: process.env["JSON"] ?? "" },
   },
 });
@@ -50,7 +52,8 @@ try {
       values.json,
       `${JSON.stringify({ schemaVersion: 1, machine: where, seconds: plan.seconds, rows }, null, 2)}\n`,
     );
-  publish("operations", [[`Rounds: ${values.rounds}, of ${plan.seconds} s each.`], throughputTable(rows)]);
+  if (!values["locks-only"])
+    publish("operations", [[`Rounds: ${values.rounds}, of ${plan.seconds} s each.`], throughputTable(rows)]);
   if (profile !== null) console.log(`CPU profiles of the nodes are in ${profile}`);
   process.exitCode = rows.some((row) => row.errors > 0) ? 1 : 0;
 } catch (error) {
@@ -69,6 +72,8 @@ async function measure(): Promise<void> {
   if (!isInstalled("h2load")) console.log("h2load is not installed (nghttp2-client): no figures from it");
   const withUnary = !values["no-unary"] && !values["stream-only"];
   try {
+    if (values["locks-only"])
+      return void rows.push(...(await lockLoad(cluster, etcd, plan, Number(values.rounds))));
     // What is compared takes turns.
     await together([
       await streamLoad(cluster, keys, plan),
@@ -82,6 +87,7 @@ async function measure(): Promise<void> {
           etcd === null ? [] : etcdH2Load(etcd, plan, place),
         ]);
     if (!values["stream-only"]) rows.push(...(await handleLoad(cluster, plan)));
+    if (!values["stream-only"]) rows.push(...(await lockLoad(cluster, etcd, plan, Number(values.rounds))));
   } finally {
     keys.close();
     await Promise.all([cluster.stop(), etcd?.stop()]);

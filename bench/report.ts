@@ -4,6 +4,7 @@ import Table from "cli-table3";
 import { build as thisBuild } from "../src/runtime/version.js";
 import type { Row } from "./cpu-cost.js";
 import { PLACES } from "./holdfast-load.js";
+import { LOCK_LOADS } from "./lock-load.js";
 import { figure, table as markdownTable } from "./markdown.js";
 import { ratios, spread } from "./results.js";
 
@@ -72,7 +73,10 @@ export function throughputTable(rows: readonly Row[]): string[] {
       );
     }),
   ]);
-  return markdownTable(["throughput", "etcd", "Holdfast", "ratio"], throughputs);
+  const locks = LOCK_LOADS.flatMap(({ operation, inFlight }) =>
+    compare(operation, find("holdfast", operation, inFlight), find("etcd", operation, inFlight)),
+  );
+  return markdownTable(["throughput", "etcd", "Holdfast", "ratio"], [...throughputs, ...locks]);
 }
 
 /** For the terminal. */

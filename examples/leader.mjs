@@ -6,15 +6,15 @@ const nodes = (process.env["NODES"] ?? "127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:
 const name = process.argv[2] ?? "worker";
 const session = await connect({ nodes, clientName: name });
 
-// Three seconds after this program is gone, the next one leads.
-const chair = await session.open("demo:/leader", { disposition: "open-if", timeoutMs: 3_000 });
-const { token } = await chair.lock({ offset: 0, length: 1 }, { deadlineMs: Infinity });
+// Three seconds after this program's last sign of life, the next one leads.
+const { token, lost } = await session.lock("leader", { timeoutMs: 3_000 });
 
 // Closes what leaders before this one still have open there, and keeps them out.
 const jobs = await session.open("demo:/jobs.log", { disposition: "open-if", fence: token });
 for (;;) {
-  // It ends with an error once it leads no more.
-  chair.lost.throwIfAborted();
-  await jobs.append(new TextEncoder().encode(`${name} ${token}\n`));
+  // It ends with an error before another one leads.
+  lost.throwIfAborted();
+  console.log(name, token);
+  await jobs.append(new TextEncoder().encode(`${name} ${token}\n`), { signal: lost });
   await new Promise((resume) => setTimeout(resume, 50));
 }

@@ -11,6 +11,7 @@ const ENTRIES = {
   companion: "watchdog/main.js",
   // Threads and child processes keep their names: their parents look for them beside themselves.
   "launcher-main": "fence/launcher-main.js",
+  "guard-main": "cli/lock/guard-main.js",
   "kerberos-worker": "auth/domain/kerberos-worker.js",
   "stat-worker": "vfs/stat-worker.js",
   "tables-thread": "storage/journal/tables-thread.js",

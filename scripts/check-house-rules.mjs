@@ -143,6 +143,8 @@ const MAY_BLOCK = {
   "node/paths.ts": "existsSync homedir",
   "node/rights.ts": "statSync",
   "protocols/webdav/certificate.ts": "readFileSync",
+  // In a client, once for each connection.
+  "client/certificates.ts": "readFileSync",
   "runtime/log-sink.ts": "fstatSync openSync writeSync",
   "node/yaml-file.ts": "readFileSync",
   // On local storage only.

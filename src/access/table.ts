@@ -62,6 +62,8 @@ export const RPCS: Readonly<Record<string, Rows>> = {
     Remove: "client",
     MakeDirectory: "client",
   },
+  // Then as the calls of FileService that each stands for.
+  "holdfast.v1.Locks": { Acquire: "client", Renew: "client", Release: "client" },
   "holdfast.v1.Admin": {
     GetStatus: "client",
     ListNodes: "client",
@@ -335,6 +337,9 @@ export const OPEN_FIELDS: Readonly<Record<Exclude<keyof v1.IOpenRequest, `$${str
   allocation: "reader",
   sparesMarked: "reader",
   putsOnly: "reader",
+  locksOnly: "reader",
+  // The first one decides for the whole cluster where named locks live.
+  namedLock: { forWriters: ({ namedLock }) => namedLock === true },
   mode: "reader",
   desiredAccess: {
     forWriters: ({ desiredAccess }) => ((desiredAccess ?? 0) & CHANGING) !== 0,

@@ -1,5 +1,6 @@
 import type { RejectedOpen } from "../filenode/files/rejected-opens.js";
 import type { SessionRecord, StateView } from "../state/index.js";
+import { decodeCommand } from "../wire/decoded.js";
 import { domainClientOf } from "../wire/domain-client.js";
 import { v1 } from "../wire/index.js";
 import { rewordEvent } from "../wire/reword.js";
@@ -18,8 +19,13 @@ export function listWaits(
   const shares = state.cluster().shares.map(({ name }) => name ?? "");
   const parked = [...state.pending()].map((pending) => {
     const { sessionId, share, path, fileId, waitsFor } = pending;
+    const [element] = decodeCommand(pending.command).lock?.elements ?? [];
     return {
       ...waiter(state, sessionId),
+      ...(element && {
+        lock: { offset: element.offset, length: element.length, exclusive: element.exclusive },
+        clientName: state.session(sessionId)?.clientName ?? "",
+      }),
       share,
       path,
       why: rewordEvent(waitsFor, shares),
@@ -55,6 +61,7 @@ function holders(state: StateView, share: string, file: string, except: number):
   for (const handle of state.handlesOfFile(share, file)) {
     const sessionId = handle.sessionId;
     if (handle.state === v1.HandleState.HANDLE_CLOSED || handle.pendingId || sessionId === except) continue;
+    if (handle.locksOnly && handle.locks.length === 0) continue;
     found.push({ handleId: handle.id, sessionId, who: nameOf(state.session(sessionId)) });
     if (found.length === HOLDERS_SHOWN) break;
   }

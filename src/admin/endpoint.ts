@@ -1,7 +1,7 @@
 import { type Client, type ClientReadableStream, connectivityState, type ServiceError } from "@grpc/grpc-js";
 import { clientSecurity } from "../client/grpc-network.js";
 import type { ClientTls } from "../client/index.js";
-import { type ChannelSecurity, openChannel } from "../wire/channels.js";
+import { type ChannelSecurity, openChannel, securityProblem } from "../wire/channels.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { fromServiceError } from "../wire/grpc-errors.js";
 import type { Decoded } from "../wire/decoded.js";
@@ -123,6 +123,8 @@ export class AdminEndpoint {
         (error: ServiceError | null, response?: object) => {
           clearTimeout(timer);
           if (unsent) reject(new HoldfastError(ErrorCode.NOT_READY, "connection timed out"));
+          else if (error !== null && !this.connected && securityProblem(security, Date.now()) !== "")
+            reject(new HoldfastError(ErrorCode.NOT_READY, securityProblem(security, Date.now())));
           else if (error !== null) reject(plain(fromServiceError(error)));
           else resolve(response as AdminCalls[M][1]);
         },

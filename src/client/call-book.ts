@@ -22,6 +22,8 @@ import { BusyMap } from "../runtime/busy-map.js";
 
 /** What the book of calls asks of the session around it. */
 export interface CallBookOwner {
+  /** See `FileRequest.silence_limit_ms`. */
+  readonly silenceLimitMs: number;
   /** This node is the wrong one, or unwell: leave the link and find another. */
   relocate(error: HoldfastError, avoid: boolean): void;
   /** Takes a handle up again on the present link and tells whether that worked; rejects when the link ends first. */
@@ -51,6 +53,8 @@ export class CallBook implements CallTaker, QueueOwner {
   readonly #owner: CallBookOwner;
   /** Every open call. */
   readonly #deadlines: Deadlines;
+  /** The blocking ones among them. */
+  readonly #waits = new Set<Call>();
   #nextId = 1;
   #unwellSinceMs: number | null = null;
   /** Set once the session is over: what every later call gets. */
@@ -89,8 +93,14 @@ export class CallBook implements CallTaker, QueueOwner {
     if (signal !== undefined) this.#heedSignal(call, signal);
     if (call.stage === "settled") return call.promise;
     this.#deadlines.add(call);
+    if (spec.blocking) this.#waits.add(call);
     this.queue.add(call);
     return call.promise;
+  }
+
+  /** False while as many calls wait for locks as may hold slots. */
+  get mayWait(): boolean {
+    return this.#waits.size < this.queue.blockingMax;
   }
 
   /** Since when a call has been waiting for its response; null when none does. Waiting for a lock does not count. */
@@ -158,6 +168,7 @@ export class CallBook implements CallTaker, QueueOwner {
       id,
       context,
       deadlineMs: Number.isFinite(left) ? Math.max(1, Math.ceil(left)) : 0,
+      ...(body.lock && { silenceLimitMs: this.#owner.silenceLimitMs }),
     });
   }
 
@@ -188,7 +199,9 @@ export class CallBook implements CallTaker, QueueOwner {
     if (error.code === ErrorCode.DEADLINE_EXCEEDED && call.spec.repeatable)
       return void this.#settle(call, unknownOutcome("", error.message));
     const reaction = reactionTo(error.code);
-    if (leavesOpen(error.code) && error.extras.sessionId === undefined) call.uncertain = true;
+    // A wait may be in the queue although its node can no longer follow it.
+    const mayWaitOn = call.spec.blocking === true && (reaction === "again" || reaction === "elsewhere");
+    if ((leavesOpen(error.code) || mayWaitOn) && error.extras.sessionId === undefined) call.uncertain = true;
     // Not done here, and it cannot be any more; or the question what became of it has to be asked again.
     if (this.#isElsewhere(call) && reaction !== "settle" && call.cancelling === null)
       return asked ? this.queue.pause(call, 0) : this.queue.again(call);
@@ -331,6 +344,9 @@ export class CallBook implements CallTaker, QueueOwner {
 
   /** The follow-up of a call was answered whose caller has left, or whose handle is in another session. */
   #resolved(call: Call, reply: v1.IResolveReply): void {
+    // The cancel may have been lost with its node.
+    if (reply.underWay && call.abandoned && call.spec.blocking)
+      this.ask({ cancel: { request: call.requestId } }).catch(() => undefined);
     if (reply.underWay) return this.queue.pause(call, 0);
     if (!reply.known)
       return void (this.#isElsewhere(call) ? this.#transplant(call) : this.#settle(call, null));
@@ -344,6 +360,7 @@ export class CallBook implements CallTaker, QueueOwner {
     if (call.stage === "settled") return null;
     const requestId = this.#idText(call);
     this.#forget(call);
+    if (call.abandoned) call.spec.onOutcome?.(outcomeOf(result));
     if (call.abandoned) this.outcomes.settle(requestId, outcomeOf(result));
     else if (result instanceof HoldfastError) call.reject(result);
     else call.resolve(result ?? {});
@@ -353,6 +370,7 @@ export class CallBook implements CallTaker, QueueOwner {
   #forget(call: Call): void {
     call.stage = "settled";
     this.#deadlines.remove(call);
+    this.#waits.delete(call);
     this.queue.forget(call);
   }
 

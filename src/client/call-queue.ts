@@ -48,6 +48,10 @@ export class CallQueue {
     this.#slots = new SlotTable(slots);
   }
 
+  get blockingMax(): number {
+    return this.#slots.blockingMax;
+  }
+
   add(call: Call): void {
     this.#lanes.add(call);
     this.pump();
@@ -133,6 +137,7 @@ export class CallQueue {
       if (this.#sent.size >= this.#settings.callsInFlightMax || this.#sentBytes >= BYTES_IN_FLIGHT_MAX)
         return false;
       if (call.spec.mutating && call.slot === null) {
+        if (call.spec.polling && this.#slots.isScarce) return false;
         call.slot = this.#slots.acquire(call.spec.blocking === true);
         if (call.slot === null) return false;
       }
@@ -217,23 +222,25 @@ class Fifo {
 }
 
 /**
- * Calls that have not been sent yet, in three lines, because each waits for something else: reads for nothing, mutating
- * calls for a slot, blocking ones for a slot of the part that they may hold.
+ * Calls that have not been sent yet, in four lines, because each waits for something else: reads for nothing, mutating
+ * calls for a slot, blocking and polling ones for a slot of the part that they may hold.
  */
 class Lanes {
   readonly #plain = new Fifo();
   readonly #mutating = new Fifo();
   readonly #blocking = new Fifo();
+  readonly #polling = new Fifo();
 
   add(call: Call): void {
     if (!call.spec.mutating) this.#plain.push(call);
     else if (call.spec.blocking) this.#blocking.push(call);
+    else if (call.spec.polling) this.#polling.push(call);
     else this.#mutating.push(call);
   }
 
   /** Hands calls to `take`, oldest of each line first, until it rejects. Settled ones are dropped on the way. */
   drain(take: (call: Call) => boolean): void {
-    for (const lane of [this.#plain, this.#mutating, this.#blocking]) {
+    for (const lane of [this.#plain, this.#mutating, this.#blocking, this.#polling]) {
       for (let call = lane.peek(); call !== null && take(call); call = lane.peek()) lane.shift();
     }
   }

@@ -56,12 +56,16 @@ export interface CallSpec {
   readonly mutating: boolean;
   /** It may wait at the server for long: a lock that another client holds. */
   readonly blocking?: boolean;
+  /** It is one of many tries of a lock that cannot wait at the server, and leaves slots to other calls. */
+  readonly polling?: boolean;
   /** It changes something, but may be repeated as it is (a write at an offset): no slot. */
   readonly repeatable?: boolean;
   readonly handle?: CallHandle;
   /** Payload bytes, for the limit of bytes on the wire. */
   readonly bytes?: number;
   readonly options?: CallOptions | undefined;
+  /** Told what became of it after its caller got OUTCOME_UNKNOWN. */
+  readonly onOutcome?: (outcome: Outcome) => void;
 }
 
 /** Where a call stands. */

@@ -10,6 +10,7 @@ import { Endpoints } from "./endpoints.js";
 import { Emitter, type SessionEvents } from "./events.js";
 import type { FileLink } from "./link.js";
 import { Links, type LinksOwner } from "./links.js";
+import type { LockLeases } from "./lock-lease.js";
 import type { ClientSettings } from "./options.js";
 import { Nowhere } from "./race.js";
 import { Backoff, isFatal, rejectsOpen, sessionIsGone } from "./retry.js";
@@ -17,6 +18,7 @@ import type { ClientNetwork } from "./transport-api.js";
 
 /** The session that stands on a connection: its handles, and what its program hears. */
 export interface ConnectionOwner {
+  readonly lockLeases: LockLeases;
   /** Handles that go with the session step, so that they cost no round of their own. */
   takeAlong(): v1.IReconnectRequest[];
   /**
@@ -220,6 +222,7 @@ export class Connection implements CallBookOwner, LinksOwner {
     if (epoch !== epochBefore && !first)
       this.#silence.isPause(this.#silence.since(this.calls.waitingSinceMs()));
     this.calls.flow();
+    if (this.silenceLimitMs > 0) this.pingNow();
     this.#links.widen(() => this.#resumeContext(this.#info ?? {}));
     if (first) {
       this.#opened?.resolve();
@@ -240,12 +243,26 @@ export class Connection implements CallBookOwner, LinksOwner {
   // Without a call of its own a client would not notice that its session has left the node, and it would expire. Other
   // rejections pass, or become this one.
   ping(link: FileLink): void {
-    this.calls.ask({ ping: {} }, link).then(
+    const { silenceLimitMs } = this;
+    const confirm = this.#owner.lockLeases.pinging();
+    this.calls.ask({ ping: {}, ...(silenceLimitMs > 0 && { silenceLimitMs }) }, link).then(
       ({ error }) => {
-        if (error?.code === ErrorCode.NOT_OWNER) this.relocate(HoldfastError.fromDetail(error), false);
+        if (!error) return confirm();
+        // CANCELLED: the node has given this client up for its silence.
+        if (error.code === ErrorCode.NOT_OWNER || (error.code === ErrorCode.CANCELLED && !link.closed))
+          this.relocate(HoldfastError.fromDetail(error), false);
       },
       () => undefined,
     );
+  }
+
+  pingNow(): void {
+    const { first } = this.#links;
+    if (first !== undefined && this.#state === "ready") this.ping(first);
+  }
+
+  get silenceLimitMs(): number {
+    return this.#owner.lockLeases.silenceLimitMs;
   }
 
   added(): void {

@@ -8,6 +8,7 @@ import type { CallHandle, CallSpec } from "./call.js";
 import { Connection, type ConnectionOwner } from "./connection.js";
 import type { Emitter, SessionEvents } from "./events.js";
 import { type HandleHome, type HandleState, isLater } from "./handle-state.js";
+import { LockLeases } from "./lock-lease.js";
 import type { ClientSettings } from "./options.js";
 import { reclaimAll } from "./reclaim.js";
 import { reactionTo } from "./retry.js";
@@ -33,7 +34,8 @@ export class SessionEngine implements ConnectionOwner, HandleHome {
   readonly handles = new Set<HandleState>();
   readonly settings: ClientSettings;
   readonly #network: ClientNetwork;
-  readonly #runtime: Runtime;
+  readonly runtime: Runtime;
+  readonly lockLeases: LockLeases;
   /** The session that handles of this one left to move alone; null for one that a program opened. */
   readonly #parent: SessionEngine | null;
   readonly #derived = new Map<number, SessionEngine>();
@@ -46,7 +48,8 @@ export class SessionEngine implements ConnectionOwner, HandleHome {
 
   constructor(network: ClientNetwork, runtime: Runtime, settings: ClientSettings, origin?: SessionOrigin) {
     this.#network = network;
-    this.#runtime = runtime;
+    this.runtime = runtime;
+    this.lockLeases = new LockLeases(runtime, () => this.connection.pingNow());
     this.settings = settings;
     this.#parent = origin?.parent ?? null;
     const before = origin?.parent.connection;
@@ -57,6 +60,10 @@ export class SessionEngine implements ConnectionOwner, HandleHome {
       channelSequence: before === undefined ? 0 : (before.calls.channelSequence + 1) & 0xffff,
     };
     this.connection = new Connection(network, runtime, settings, from, this);
+    this.connection.events.on("disconnected", () => {
+      for (const { lockLease, outlivesConnection } of this.handles)
+        if (lockLease.isHeld && !outlivesConnection) lockLease.lose(closedWithConnection());
+    });
   }
 
   get calls(): CallBook {
@@ -65,6 +72,22 @@ export class SessionEngine implements ConnectionOwner, HandleHome {
 
   get info(): v1.ISessionInfo | null {
     return this.connection.info;
+  }
+
+  get deadlineMs(): number {
+    return this.settings.deadlineMs;
+  }
+
+  get mayWait(): boolean {
+    return this.calls.mayWait;
+  }
+
+  keepLocks(handle: HandleState): void {
+    if (this.connection.state === "closed" || !this.handles.has(handle)) return;
+    this.lockLeases.add(
+      handle.lockLease,
+      () => handle.status === "open" && this.connection.state === "ready",
+    );
   }
 
   /** Begins a call. */
@@ -77,7 +100,10 @@ export class SessionEngine implements ConnectionOwner, HandleHome {
     if (this.connection.state === "closed") return;
     await Promise.all([...this.#derived.values()].map((derived) => derived.close(deadlineMs)));
     // They end because the program wants it: no loss to tell of.
-    for (const handle of this.handles) handle.closing = true;
+    for (const handle of this.handles) {
+      handle.closing = true;
+      handle.lockLease.ended();
+    }
     await this.connection.sayGoodbye(deadlineMs);
     this.stop();
   }
@@ -87,11 +113,13 @@ export class SessionEngine implements ConnectionOwner, HandleHome {
     if (this.connection.state === "closed") return;
     for (const derived of this.#derived.values()) derived.stop();
     this.#leaveFamily();
+    this.lockLeases.stop();
     this.connection.stop();
   }
 
   gone(error: HoldfastError): void {
     for (const handle of [...this.handles]) this.loseHandle(handle, error);
+    this.lockLeases.stop();
     this.#leaveFamily();
   }
 
@@ -129,11 +157,7 @@ export class SessionEngine implements ConnectionOwner, HandleHome {
     this.#breaksHeard.clear();
     for (const handle of this.handles) {
       if (handle.outlivesConnection) handle.status = "stale";
-      else if (!first)
-        this.loseHandle(
-          handle,
-          new HoldfastError(ErrorCode.FILE_CLOSED, "a non-durable handle closes with its connection"),
-        );
+      else if (!first) this.loseHandle(handle, closedWithConnection());
     }
     const responded = new Map<HandleState, v1.IFileResponse>();
     for (const [i, response] of responses.entries()) {
@@ -143,7 +167,7 @@ export class SessionEngine implements ConnectionOwner, HandleHome {
     this.#asked = [];
     const stale = [...this.handles].filter((handle) => handle.status === "stale");
     const takeUp = ++this.#takeUps;
-    await reclaimAll(this.#runtime, stale, responded, {
+    await reclaimAll(this.runtime, stale, responded, {
       // A retry that outlives its link would find the handle connected by the next one, and give it up.
       ask: (body) =>
         takeUp === this.#takeUps
@@ -176,8 +200,9 @@ export class SessionEngine implements ConnectionOwner, HandleHome {
     this.handles.delete(handle);
     handle.status = "lost";
     handle.lostBecause = `${error.codeName} ${error.message}`;
+    handle.lockLease.ended();
     if (handle.closing) return;
-    handle.lost.abort(error);
+    handle.lockLease.lose(error);
     this.#programEvents.emit("handleLost", {
       path: `${handle.share}:/${handle.path}`,
       reason: error.message,
@@ -187,6 +212,7 @@ export class SessionEngine implements ConnectionOwner, HandleHome {
 
   /** A session that was made for it alone ends with it. */
   handleEnded(handle: HandleState): void {
+    handle.lockLease.ended();
     this.handles.delete(handle);
     if (this.#parent !== null && this.handles.size === 0) void this.close(DERIVED_CLOSE_MS);
   }
@@ -205,7 +231,7 @@ export class SessionEngine implements ConnectionOwner, HandleHome {
     const known = this.settings.nodes;
     const nodes = address === "" ? known : [address, ...known.filter((node) => node !== address)];
     const info = { ...this.info, sessionId, owner: owner ?? null };
-    const derived = new SessionEngine(this.#network, this.#runtime, this.settings, {
+    const derived = new SessionEngine(this.#network, this.runtime, this.settings, {
       parent: this,
       info,
       nodes,
@@ -216,6 +242,8 @@ export class SessionEngine implements ConnectionOwner, HandleHome {
     handle.home = derived;
     handle.status = "stale";
     derived.handles.add(handle);
+    this.lockLeases.remove(handle.lockLease);
+    if (handle.lockLease.isInUse) derived.keepLocks(handle);
     derived.connection.connect();
     this.calls.moveAway(handle);
     const path = `${handle.share}:/${handle.path}`;
@@ -277,6 +305,10 @@ export class SessionEngine implements ConnectionOwner, HandleHome {
     // The library itself caches nothing, so without a listener there is nothing to flush.
     if (!heard && ackRequired) acknowledge().catch(() => undefined);
   }
+}
+
+function closedWithConnection(): HoldfastError {
+  return new HoldfastError(ErrorCode.FILE_CLOSED, "a non-durable handle closes with its connection");
 }
 
 function clientGuidOf(identity: string, { random }: Runtime): Uint8Array {

@@ -4,33 +4,40 @@ import { type Client, connectivityState, credentials, Metadata } from "@grpc/grp
 import type { ChannelCredentials, ServiceError, VerifyOptions } from "@grpc/grpc-js";
 import { dialTcp, type TwoWayCall, type TwoWayMethod } from "../rpc/tcp-dial.js";
 import type { Clock } from "../runtime/api.js";
-import { type ChannelSecurity, noSecurity, openChannel, whenConnected } from "../wire/channels.js";
+import {
+  type ChannelSecurity,
+  noSecurity,
+  openChannel,
+  securityProblem,
+  whenConnected,
+} from "../wire/channels.js";
 import { HoldfastError } from "../wire/errors.js";
 import { fromServiceError } from "../wire/grpc-errors.js";
 import type { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
 import { services } from "../wire/services.js";
-import type { ClientTls } from "./options.js";
+import { expiryOf, type Pem, pemSource } from "./certificates.js";
+import type { ClientOptions } from "./options.js";
 import type { ClientNetwork, ClientStream, StreamEvents } from "./transport-api.js";
 
 /** Credentials for a client's connections: TLS where certificates are given. */
-export function clientCredentials(tls: ClientTls | undefined, verify?: VerifyOptions): ChannelCredentials {
-  if (tls === undefined) return credentials.createInsecure();
-  const buffer = (pem: string | Uint8Array | undefined) => (pem === undefined ? null : Buffer.from(pem));
-  return credentials.createSsl(buffer(tls.ca), buffer(tls.key), buffer(tls.cert), verify);
+export function clientCredentials(tls: ClientOptions["tls"], verify?: VerifyOptions): ChannelCredentials {
+  return tls === undefined ? credentials.createInsecure() : credentialsOf(pemSource(tls)(), verify);
+}
+
+function credentialsOf({ ca, key, cert }: Pem, verify?: VerifyOptions): ChannelCredentials {
+  return credentials.createSsl(ca ?? null, key ?? null, cert ?? null, verify);
 }
 
 /** The same for channels that are made here: each has credentials of its own. */
-export function clientSecurity(tls: ClientTls | undefined): ChannelSecurity {
+export function clientSecurity(tls: ClientOptions["tls"]): ChannelSecurity {
   if (tls === undefined) return noSecurity;
-  const [ca, cert, key] = [tls.ca, tls.cert, tls.key].map((pem) =>
-    pem === undefined ? pem : Buffer.from(pem),
-  );
-  const forGrpc = (verify: VerifyOptions) => clientCredentials(tls, verify);
+  const pem = pemSource(tls);
+  const forGrpc = (verify: VerifyOptions) => credentialsOf(pem(), verify);
+  const problem = (wallMs: number) => expiryOf(pem().cert, wallMs);
   // Without an authority, grpc-js knows whom this host trusts.
-  return ca === undefined
-    ? forGrpc
-    : Object.assign(forGrpc, { context: () => createSecureContext({ ca, cert, key }) });
+  const hasAuthority = (tls.ca ?? tls.caFile) !== undefined;
+  return Object.assign(forGrpc, { problem }, hasAuthority && { context: () => createSecureContext(pem()) });
 }
 
 /** Frame and headers around the largest message. */
@@ -158,7 +165,7 @@ export class GrpcClientNetwork implements ClientNetwork {
   async #tcp(address: string, connectMs: number, method: Method): Promise<TwoWayCall<unknown> | null> {
     const target = { address, connectMs, security: this.#security, signal: this.#closing.signal };
     const call = await dialTcp(target, method).catch((thrown: unknown) => {
-      throw failedAt(address, thrown);
+      throw this.#failedAt(address, thrown);
     });
     if (call === null) return null;
     this.#tcpCalls.add(call);
@@ -196,8 +203,16 @@ export class GrpcClientNetwork implements ClientNetwork {
       return client;
     } catch (thrown) {
       if (this.#clients.get(key) === client) this.#forget(key);
-      throw failedAt(address, thrown);
+      throw this.#failedAt(address, thrown);
     }
+  }
+
+  #failedAt(address: string, thrown: unknown): HoldfastError {
+    const { code, message } = HoldfastError.from(thrown);
+    return new HoldfastError(
+      code,
+      `${address}: ${securityProblem(this.#security, this.#clock.wallMs()) || message}`,
+    );
   }
 
   #duplex<Out, In>(
@@ -223,11 +238,6 @@ export class GrpcClientNetwork implements ClientNetwork {
 }
 
 type Method = TwoWayMethod<unknown>;
-
-function failedAt(address: string, thrown: unknown): HoldfastError {
-  const { code, message } = HoldfastError.from(thrown);
-  return new HoldfastError(code, `${address}: ${message}`);
-}
 
 class GrpcStream<Out> implements ClientStream<Out> {
   readonly #call: TwoWayCall<unknown>;

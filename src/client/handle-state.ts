@@ -1,13 +1,22 @@
+import type { Runtime } from "../runtime/api.js";
 import { v1 } from "../wire/index.js";
 import type { CallHandle, CallSpec, CallTaker, HandleStatus } from "./call.js";
 import type { FileLink } from "./link.js";
+import { LockLease } from "./lock-lease.js";
 
 /** The session in which a handle is. */
 export interface HandleHome {
   readonly calls: CallTaker;
+  readonly runtime: Runtime;
+  /** The default of its calls. */
+  readonly deadlineMs: number;
+  /** False while as many calls wait for locks as a session may have. */
+  readonly mayWait: boolean;
   /** What the latest attach said; null before the first. */
   readonly info: v1.ISessionInfo | null;
   call(spec: CallSpec): Promise<v1.IFileResponse>;
+  /** The handle holds a lock, or is about to ask for one. */
+  keepLocks(handle: HandleState): void;
   /** The program has closed the handle. */
   handleEnded(handle: HandleState): void;
 }
@@ -25,8 +34,7 @@ export class HandleState implements CallHandle {
   inFlight = 0;
   status: HandleStatus = "open";
   lostBecause = "";
-  /** Aborted when it is lost. */
-  readonly lost = new AbortController();
+  readonly lockLease: LockLease;
   /** A close was asked for: its loss is then no news to the caller. */
   closing = false;
   /** Lock buckets in use, bit i-1 for index i, and the number that each will carry next (semantics.md B3). */
@@ -52,6 +60,7 @@ export class HandleState implements CallHandle {
     this.path = origin.path;
     this.kind = opened.kind ?? origin.kind;
     this.lease = opened.lease ?? null;
+    this.lockLease = new LockLease(home.runtime.clock, `${this.share}:/${this.path}`, opened.timeoutMs ?? 0);
   }
 
   /** Plain handles die with their connection (semantics.md A2). */

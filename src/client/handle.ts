@@ -1,3 +1,6 @@
+import { orAborted } from "./race.js";
+import { Backoff } from "./retry.js";
+import { sleep } from "../runtime/wait.js";
 import { Attribute } from "../wire/attributes.js";
 import { copyOf } from "../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
@@ -7,6 +10,7 @@ import type { CallOptions, CallSpec } from "./call.js";
 import type { HandleState } from "./handle-state.js";
 import { shareKey } from "../wire/share-key.js";
 import { listEntries } from "./listing.js";
+import type { Outcome } from "./outcomes.js";
 import { parsePath } from "./paths.js";
 
 /** A byte range; up to 2^64-1, so bigints are welcome. */
@@ -59,6 +63,19 @@ export interface LockGrant {
   readonly token: number;
 }
 
+/** Between two tries for a lock that cannot wait in the cluster. */
+const TRY_FIRST_MS = 50;
+const TRY_MAX_MS = 1_000;
+
+type Waiting = Pick<CallSpec, "blocking" | "polling">;
+
+const states = new WeakMap<Handle, HandleState>();
+
+/** For what the library builds on handles. */
+export function stateOf(handle: Handle): HandleState {
+  return states.get(handle) as HandleState;
+}
+
 /**
  * An open file. A persistent handle outlives connections, servers and leaders: its operations wait while the cluster
  * recovers and then go on, each done once. All of them reject with HoldfastError; only OUTCOME_UNKNOWN leaves
@@ -75,6 +92,7 @@ export class Handle {
   readonly info: v1.IFileInfo;
 
   constructor(state: HandleState, opened: v1.IOpenReply) {
+    states.set(this, state);
     this.#state = state;
     this.createAction = opened.createAction ?? 0;
     this.info = opened.info ?? {};
@@ -115,9 +133,13 @@ export class Handle {
     return this.#state.status === "open" || this.#state.status === "stale";
   }
 
-  /** Aborted when the cluster has closed the handle: its locks are gone then. Not by the program's own close. */
+  /**
+   * Aborted when the cluster has closed the handle, and not by the program's own close. While the handle holds a lock, also when no node
+   * has confirmed that for nearly its timeout: before another client can get the lock. Its calls succeed if the cluster has kept it
+   * after all, and once it has released all its locks, the next one brings a new signal.
+   */
   get lost(): AbortSignal {
-    return this.#state.lost.signal;
+    return this.#state.lockLease.lost;
   }
 
   /** Up to `length` bytes from `offset`; fewer only at the end of the file, none beyond it. */
@@ -165,28 +187,63 @@ export class Handle {
   lock(range: ByteRange, options?: LockOptions): Promise<LockGrant>;
   async lock(range: ByteRange, options: LockOptions = {}): Promise<LockGrant> {
     const wanted = copyOf(element(range), { exclusive: options.exclusive !== false });
-    return { token: await this.#lock(wanted, options, true) };
+    const { home } = this.#state;
+    return {
+      token: await (home.mayWait
+        ? this.#lock(wanted, options, { blocking: true })
+        : this.#poll(wanted, options)),
+    };
+  }
+
+  /** Only so many calls of a session wait in the cluster. A further one tries again and again until it may. */
+  async #poll(wanted: v1.ILockElement, options: LockOptions): Promise<number> {
+    const { runtime, deadlineMs } = this.#state.home;
+    const untilMs = runtime.clock.monotonicMs() + (options.deadlineMs ?? deadlineMs);
+    const leftMs = () => untilMs - runtime.clock.monotonicMs();
+    const pauses = new Backoff(runtime.random, TRY_FIRST_MS, TRY_MAX_MS);
+    do {
+      const rest = copyOf(options, { deadlineMs: Math.max(1, leftMs()) });
+      if (this.#state.home.mayWait) return this.#lock(wanted, rest, { blocking: true });
+      const token = await this.#try(wanted, rest, { polling: true });
+      if (token !== null) return token;
+      const pause = sleep(runtime.scheduler, Math.max(0, Math.min(pauses.next(), leftMs())));
+      await (options.signal ? orAborted(pause, options.signal).catch(() => undefined) : pause);
+    } while (leftMs() > 0);
+    throw new HoldfastError(
+      ErrorCode.DEADLINE_EXCEEDED,
+      `the deadline passed while another client held a lock on ${this.path}; it was not done`,
+    );
   }
 
   /** Locks a range if it is free now; false if another client holds it. */
   async tryLock(range: ByteRange, options: LockOptions = {}): Promise<boolean> {
-    const wanted = {
-      ...element(range),
-      exclusive: options.exclusive !== false,
-      failImmediately: true,
-    };
+    return (await this.tryLockWithToken(range, options)) !== null;
+  }
+
+  /** The same with the grant; null if another client holds it. */
+  async tryLockWithToken(range: ByteRange, options: LockOptions = {}): Promise<LockGrant | null> {
+    const token = await this.#try(
+      copyOf(element(range), { exclusive: options.exclusive !== false }),
+      options,
+    );
+    return token === null ? null : { token };
+  }
+
+  async #try(wanted: v1.ILockElement, options: CallOptions, how: Waiting = {}): Promise<number | null> {
     try {
-      await this.#lock(wanted, options, false);
-      return true;
+      return await this.#lock(copyOf(wanted, { failImmediately: true }), options, how);
     } catch (error) {
-      if (error instanceof HoldfastError && error.code === ErrorCode.LOCK_NOT_GRANTED) return false;
+      if (error instanceof HoldfastError && error.code === ErrorCode.LOCK_NOT_GRANTED) return null;
       throw error;
     }
   }
 
   /** Releases a range that was locked with the same bounds. */
   async unlock(range: ByteRange, options?: CallOptions): Promise<void> {
-    await this.#lock(copyOf(element(range), { unlock: true, failImmediately: true }), options, false);
+    const wanted = copyOf(element(range), { unlock: true, failImmediately: true });
+    const released = () => this.#state.lockLease.released();
+    await this.#lockCall(wanted, options, {}, released);
+    released();
   }
 
   async stat(options?: CallOptions): Promise<v1.IFileInfo> {
@@ -308,7 +365,41 @@ export class Handle {
   }
 
   /** Resolves with the revision of the grant. */
-  async #lock(wanted: v1.ILockElement, options: CallOptions | undefined, blocking: boolean): Promise<number> {
+  async #lock(wanted: v1.ILockElement, options: CallOptions, how: Waiting): Promise<number> {
+    const state = this.#state;
+    const { lockLease } = state;
+    const { clock } = state.home.runtime;
+    let sentAtMs = clock.monotonicMs();
+    const granted = () => {
+      if (!this.isOpen) return;
+      lockLease.granted();
+      state.home.keepLocks(state);
+    };
+    lockLease.asking += 1;
+    state.home.keepLocks(state);
+    try {
+      const token = await this.#lockCall(wanted, options, how, granted);
+      lockLease.confirm(sentAtMs);
+      // After a wait through a failover, no ping may have been served yet.
+      if (lockLease.leftMs < lockLease.timeoutMs / 2) {
+        sentAtMs = clock.monotonicMs();
+        const stat = this.stat({ deadlineMs: lockLease.timeoutMs });
+        await stat.then(() => lockLease.confirm(sentAtMs)).catch(() => undefined);
+      }
+      granted();
+      return token;
+    } finally {
+      lockLease.asking -= 1;
+    }
+  }
+
+  /** `doneLate`: it has succeeded after its caller got OUTCOME_UNKNOWN. */
+  async #lockCall(
+    wanted: v1.ILockElement,
+    options: CallOptions | undefined,
+    how: Waiting,
+    doneLate: () => void,
+  ): Promise<number> {
     const bucket = this.#state.takeLockBucket();
     const body = {
       lock: {
@@ -319,9 +410,12 @@ export class Handle {
         omitHeld: true,
       },
     };
+    const onOutcome = ({ kind }: Outcome) => {
+      if (kind === "done") doneLate();
+    };
     let response: v1.IFileResponse;
     try {
-      response = await this.#call(body, options, { mutating: true, blocking });
+      response = await this.#call(body, options, { mutating: true, ...how, onOutcome });
     } catch (error) {
       // An open outcome may still use the bucket: it stays taken.
       const open = error instanceof HoldfastError && error.code === ErrorCode.OUTCOME_UNKNOWN;

@@ -34,7 +34,8 @@ export { Handle, type ByteRange, type FileAttributes, type LockGrant, type LockO
 export type { EffectContext, KeyRequest, ResolveEffect } from "./key-requests.js";
 export type { KeyServer, KeyServerOptions } from "./key-server.js";
 export { ResumeKeys, type KeyCallOptions } from "./keys.js";
-export type { ClientOptions, ClientTls } from "./options.js";
+export type { ClientOptions, ClientTls, ClientTlsFiles } from "./options.js";
+export type { NamedLock, NamedLockOptions } from "./named-lock.js";
 export type { NewFile } from "./new-directory.js";
 export type { Outcome } from "./outcomes.js";
 export { parsePath, type FilePath } from "./paths.js";

@@ -38,7 +38,7 @@ export interface ClientOptions {
   /** Ask for reports of changes from a node that is not the owner (semantics.md E). */
   readonly witness?: boolean;
   /** Absent: plain connections, for loopback and for networks that are private by other means. */
-  readonly tls?: ClientTls;
+  readonly tls?: ClientTls & ClientTlsFiles;
 }
 
 /** Certificates as PEM texts, for clusters that listen with TLS. The client's own prove its principal. */
@@ -47,6 +47,13 @@ export interface ClientTls {
   readonly ca?: string | Uint8Array;
   readonly cert?: string | Uint8Array;
   readonly key?: string | Uint8Array;
+}
+
+/** PEM files in place of those texts. They are read for each new connection, so a running client takes up a renewed certificate. */
+export interface ClientTlsFiles {
+  readonly caFile?: string;
+  readonly certFile?: string;
+  readonly keyFile?: string;
 }
 
 /** All settings filled in. */
@@ -91,7 +98,8 @@ export function resolveOptions(options: ClientOptions): ClientSettings {
     throw invalid("silenceLimitMs", settings.silenceLimitMs, "at least twice pingIntervalMs");
   if (new TextEncoder().encode(settings.clientName).length > limits.labelBytesMax)
     throw invalid("clientName", settings.clientName, `at most ${limits.labelBytesMax} bytes`);
-  if ((options.tls?.cert === undefined) !== (options.tls?.key === undefined))
+  const { cert, certFile, key, keyFile } = options.tls ?? {};
+  if (((cert ?? certFile) === undefined) !== ((key ?? keyFile) === undefined))
     throw invalid("tls", Object.keys(options.tls ?? {}), "cert and key are required together");
   // One slow node must not use up more than the caller's whole timeout.
   return { ...settings, attemptTimeoutMs: Math.min(settings.attemptTimeoutMs, settings.deadlineMs) };

@@ -3,6 +3,7 @@ import type { Runtime } from "../runtime/api.js";
 import { copyOf } from "../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
+import { FENCE_INSTANCE } from "../wire/named-locks.js";
 import { Access, type AccessOption, accessBits, type DispositionOption, dispositionOf } from "./access.js";
 import { type KindOption, kindOf } from "./access.js";
 import { type CallOptions, callOptions } from "./call.js";
@@ -12,6 +13,7 @@ import type { SessionEvents } from "./events.js";
 import { type FileAttributes, Handle } from "./handle.js";
 import { HandleState } from "./handle-state.js";
 import { listEntries } from "./listing.js";
+import { type NamedLock, type NamedLockOptions, NamedLocks } from "./named-lock.js";
 import { type DirectoryOptions, makeFilledDirectory, type NewFile } from "./new-directory.js";
 import type { Outcome } from "./outcomes.js";
 import { parsePath } from "./paths.js";
@@ -34,7 +36,7 @@ export interface OpenOptions extends CallOptions {
   readonly timeoutMs?: number;
   /**
    * The token of a lock that this program holds (`LockGrant.token`). Handles on the file that others opened with a smaller one are closed
-   * first, and it cannot be opened with a smaller one while this handle lives: a former leader that wakes up writes nothing.
+   * first, and the file remembers the greatest token of its writers: a former leader that wakes up writes nothing.
    */
   readonly fence?: number;
   /** Wait, up to the deadline, while another client's share mode keeps this open out. Default false: SHARING_VIOLATION at once. */
@@ -54,8 +56,6 @@ export interface OpenOptions extends CallOptions {
 
 /** Between two tries to open a file that another client keeps others out of. */
 const SHARE_PAUSE_MS = 100;
-/** To the cluster, fences are versions of one application, for each file by itself. */
-const FENCE_INSTANCE = new TextEncoder().encode("holdfast-fence-1");
 
 /** Options of a call by path. */
 export interface InDirectory {
@@ -78,12 +78,14 @@ export class Session {
   readonly #engine: SessionEngine;
   readonly #runtime: Runtime;
   readonly #onEnd: () => void;
+  readonly #locks: NamedLocks;
 
   constructor(engine: SessionEngine, runtime: Runtime, onEnd: () => void = () => {}) {
     engines.set(this, engine);
     this.#engine = engine;
     this.#runtime = runtime;
     this.#onEnd = onEnd;
+    this.#locks = new NamedLocks(engine);
   }
 
   /** The id under which operators see it. */
@@ -121,6 +123,16 @@ export class Session {
     listener: (event: SessionEvents[Name]) => void,
   ): () => void {
     return this.#engine.connection.events.on(name, listener);
+  }
+
+  /** Waits for the lock of this name, first come, first served. "share:/path" names the first byte of that file instead. */
+  async lock(name: string, options: NamedLockOptions = {}): Promise<NamedLock> {
+    return (await this.#locks.take(name, options, true)) as NamedLock;
+  }
+
+  /** Takes the lock of this name if it is free now; null if another client holds it or waits for it. */
+  tryLock(name: string, options: NamedLockOptions = {}): Promise<NamedLock | null> {
+    return this.#locks.take(name, options, false);
   }
 
   /** Opens "share:/path". */
@@ -300,12 +312,14 @@ export class Session {
 
   /** Ends the session: its handles close, its locks go. Never rejects; without a cluster it is left to its timeout. */
   async close(options: { readonly deadlineMs?: number } = {}): Promise<void> {
+    this.#locks.end();
     await this.#engine.close(options.deadlineMs ?? 5_000);
     this.#onEnd();
   }
 
   /** Walks away without a word, as a crash would: the cluster keeps session and handles until their timeout. */
   abandon(): void {
+    this.#locks.end();
     this.#engine.stop();
     this.#onEnd();
   }

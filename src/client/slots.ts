@@ -40,17 +40,22 @@ export class Slot {
 /** All slots of a session. Blocking calls may hold half of them, so that an unlock always finds one. */
 export class SlotTable {
   readonly #free: Slot[];
-  readonly #blockingMax: number;
+  readonly blockingMax: number;
   #blocking = 0;
 
   constructor(count: number) {
     this.#free = Array.from({ length: count }, (_, i) => new Slot(count - 1 - i));
-    this.#blockingMax = Math.max(1, Math.floor(count / 2));
+    this.blockingMax = Math.max(1, Math.floor(count / 2));
+  }
+
+  /** No more than a quarter is free. */
+  get isScarce(): boolean {
+    return this.#free.length <= Math.floor(this.blockingMax / 2);
   }
 
   /** A slot with its next number taken, or null when the call has to wait. */
   acquire(blocking: boolean): Slot | null {
-    if (blocking && this.#blocking >= this.#blockingMax) return null;
+    if (blocking && this.#blocking >= this.blockingMax) return null;
     const slot = this.#free.pop();
     if (slot === undefined) return null;
     if (blocking) this.#blocking += 1;

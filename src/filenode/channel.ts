@@ -4,10 +4,11 @@ import { BusyMap } from "../runtime/busy-map.js";
 import { sleep, within } from "../runtime/wait.js";
 import { ErrorCode, errorDetail, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
+import { limits } from "../wire/limits.js";
 import type { CallOrigin, Check, PeerInfo } from "./api.js";
 import { auditCall } from "./calls/audit.js";
-import { bindChannel, checkTakesSessions, openSession, sessionInfo } from "./calls/attach.js";
-import { type Call, cancelParked, needPosix, type Reply } from "./calls/call.js";
+import { bindChannel, checkTakesSessions, lockShareFor, openSession, sessionInfo } from "./calls/attach.js";
+import { type Call, cancelParked, cancelRequest, needPosix, type Reply } from "./calls/call.js";
 import { checkCall } from "./calls/check.js";
 import { dispatch } from "./calls/dispatch.js";
 import { heardFrom, orphansOf } from "./calls/orphans.js";
@@ -18,10 +19,17 @@ import { handleToTakeIn, takeIn } from "./calls/take-in.js";
 import { targetOf } from "./calls/target.js";
 import type { NodeCore } from "./core.js";
 import { connectedSession } from "./sessions/load-session.js";
+import { rejectWhileFrozen } from "./sessions/release.js";
+import { Silence } from "./sessions/silence.js";
+import { missingReconnects } from "./sessions/unattended.js";
 import { sameBytes } from "../wire/same-bytes.js";
 import type { OwnedSession, UnloggedHandle, SessionChannel } from "./sessions/sessions.js";
 
 const LEAVING_MS = 100;
+/** How long the response to a call that has timed out waits for the commit of its cancel. */
+const CANCEL_MS = 400;
+/** Handles of a client without a stream that are reconnected at a time. */
+const RECONNECTS_AT_ONCE = 64;
 
 /** What comes with a call beside its request. */
 type CallScope = Pick<Call, "ingress" | "trail" | "onWait" | "authSys">;
@@ -36,6 +44,8 @@ export class Channel implements SessionChannel {
   private taken: { readonly session: OwnedSession; readonly connection: number } | null = null;
   readonly unloggedReads = new Map<string, UnloggedHandle>();
   private readonly calls = new BusyMap<number, Call>();
+  /** The session's connection when this channel was attached. */
+  private connection = 0;
   private closed = false;
 
   constructor(
@@ -129,18 +139,39 @@ export class Channel implements SessionChannel {
     if (this.core.leaving) await sleep(this.core.options.runtime.scheduler, LEAVING_MS);
     await session.running.drained();
     if (session.gone || session.channels.size > 0) return;
+    const silentMs = this.core.has("silentClients") ? (session.silence?.ms ?? 0) : 0;
     await this.core.options.coordinator.execute({
-      disconnectSession: { fence: session.fence(), connection },
+      disconnectSession: { fence: session.fence(), connection, ...(silentMs > 0 && { silentMs }) },
     });
+  }
+
+  /** See `FileRequest.silence_limit_ms`. Zero: no limit. */
+  private limitSilence(session: OwnedSession, limitMs: number): void {
+    if (limitMs === (session.silence?.limitMs ?? 0)) return;
+    session.silence?.stop();
+    const onSilent = () => {
+      if (session.gone || session.channels.size === 0) return;
+      session.notify({ closing: `no request came for ${limitMs} ms` });
+      session.channels.clear();
+      this.disconnect(session, session.record.connection ?? 0);
+    };
+    session.silence = limitMs === 0 ? null : new Silence(this.core.options.runtime, limitMs, onSilent);
   }
 
   private run(request: v1.IFileRequest, id: number, scope: CallScope): Promise<Reply> | Reply {
     (this.owned?.peer ?? this.peer).checkIdentity?.();
     if (this.owned !== null && !request.reconnect) heardFrom(this.core, this.owned);
+    this.owned?.silence?.heard();
+    if (request.ping?.lockShare)
+      return { done: { lockShare: lockShareFor(this.core, this.attached(request), this.peer) } };
+    if (request.ping && request.silenceLimitMs) return this.keepAlive(request);
+    if (request.ping && this.owned?.channels.has(this)) this.limitSilence(this.owned, 0);
     if (request.ping) return request.ping.connected ? this.noteConnection(request) : this.ping();
     if (request.attach) return this.attach(request.attach);
     if (request.cancel) return this.cancel(request.cancel);
     const session = this.attached(request);
+    if (request.silenceLimitMs)
+      this.limitSilence(session, Math.min(request.silenceLimitMs, limits.handleTimeoutMsMax));
     if (request.pauseReport) {
       this.core.pauses.reported(session.id, request.pauseReport.gapUs ?? 0);
       return { done: {} };
@@ -161,9 +192,21 @@ export class Channel implements SessionChannel {
   // lease is missing, which it waits out: a node whose log disk hangs never gets another.
   private ping(): Reply {
     if (this.owned?.gone) throw hasLeft(this.owned);
+    if (this.owned?.silence && !this.owned.channels.has(this)) this.attached({});
     if (this.owned === null) checkTakesSessions(this.core);
     else this.core.admit(this.owned);
     return { done: {} };
+  }
+
+  // The client counts on its locks from this response, so none of its handles may have begun to time out, or be about to move.
+  private keepAlive(request: v1.IFileRequest): Reply {
+    const session = this.attached(request);
+    // An attach that its client had given up can be committed late, and leaves the handles disconnected.
+    if (session.connection !== this.connection)
+      throw new HoldfastError(ErrorCode.CANCELLED, `session ${session.id} has connected again since`);
+    this.limitSilence(session, Math.min(request.silenceLimitMs ?? 0, limits.handleTimeoutMsMax));
+    rejectWhileFrozen(this.core, session);
+    return this.ping();
   }
 
   private async noteConnection(request: v1.IFileRequest): Promise<Reply> {
@@ -185,11 +228,27 @@ export class Channel implements SessionChannel {
       this.disconnectTaken();
       throw new HoldfastError(ErrorCode.CANCELLED, "the connection is gone");
     }
-    if (!request.bind) session.channels.clear();
+    if (!request.bind) {
+      session.channels.clear();
+      this.limitSilence(session, 0);
+    }
     this.owned = session;
+    this.connection = session.connection;
     session.peer = this.peer;
     session.channels.add(this);
+    if (request.resume && this.peer.singleCalls && !this.peer.oneLock)
+      await this.reconnectAll(session, request.resume);
     return { session: { ...(await sessionInfo(this.core, session, this.peer)), reconnected } };
+  }
+
+  /** A client without a stream may not notice that its session was resumed: any of its calls has to keep all its handles. */
+  private async reconnectAll(session: OwnedSession, resume: v1.IResumeSessionRequest): Promise<void> {
+    const context = { channelSequence: resume.context?.channelSequence ?? 0 };
+    const reconnects = await missingReconnects(this.core, session.id);
+    for (let at = 0; at < reconnects.length; at += RECONNECTS_AT_ONCE) {
+      const some = reconnects.slice(at, at + RECONNECTS_AT_ONCE);
+      await Promise.all(some.map((reconnect, i) => this.call({ id: -1 - i, context, reconnect })));
+    }
   }
 
   private async sessionOf(request: v1.IAttachRequest): Promise<Resumed> {
@@ -252,7 +311,8 @@ export class Channel implements SessionChannel {
     const call = this.begin(session, request, id, scope);
     try {
       const running = dispatch(this.core, call, request);
-      const reply = call.deadlineMs === undefined ? await running : await this.before(call, running);
+      const reply =
+        call.deadlineMs === undefined ? await running : await this.before(call, running, !!request.lock);
       // A reconnect is part of the failover, not the client's first real call.
       if (!request.reconnect) this.core.pauses.noteResponse(session.id);
       this.core.rejectedOpens.served(session.id, request);
@@ -290,7 +350,7 @@ export class Channel implements SessionChannel {
   }
 
   // At the deadline the client gets a response; the work continues, and its result is cached for a replay.
-  private async before(call: Call, running: Promise<Reply>): Promise<Reply> {
+  private async before(call: Call, running: Promise<Reply>, isLock: boolean): Promise<Reply> {
     const { clock, scheduler } = this.core.options.runtime;
     const leftMs = Math.max(0, (call.deadlineMs ?? 0) - clock.monotonicMs());
     const first = await within(scheduler, leftMs, running);
@@ -299,9 +359,11 @@ export class Channel implements SessionChannel {
     const parked = call.parkedId !== 0;
     call.cancelled = true;
     call.callerGone = true;
-    if (parked) void cancelParked(this.core, call, true);
+    const end = parked ? await within(scheduler, CANCEL_MS, this.endWait(call, running)) : "late";
+    if (typeof end === "object") return end;
+    const isDefinite = end === "cancelled" || (!parked && !isLock && call.request === null);
     throw new HoldfastError(
-      parked || call.request === null ? ErrorCode.DEADLINE_EXCEEDED : ErrorCode.OUTCOME_UNKNOWN,
+      isDefinite ? ErrorCode.DEADLINE_EXCEEDED : ErrorCode.OUTCOME_UNKNOWN,
       parked
         ? "the deadline passed while another client had what the call waits for"
         : "the call's deadline passed before it ended",
@@ -311,7 +373,17 @@ export class Channel implements SessionChannel {
     );
   }
 
+  /** A wait can be granted until its cancel is committed. The client's own cancel may come first. */
+  private async endWait(call: Call, running: Promise<Reply>): Promise<Reply | "cancelled" | "unknown"> {
+    if (await cancelParked(this.core, call, true)) return "cancelled";
+    return running.catch((thrown: unknown) =>
+      HoldfastError.from(thrown).code === ErrorCode.CANCELLED ? "cancelled" : "unknown",
+    );
+  }
+
   private async cancel(request: v1.ICancelRequest): Promise<Reply> {
+    if (!request.callId && request.request)
+      await cancelRequest(this.core, this.attached({}), request.request);
     const call = this.calls.get(request.callId ?? 0);
     if (call !== undefined) {
       call.cancelled = true;

@@ -1,5 +1,6 @@
 import type { Policy } from "../access/subject.js";
 import type { Replica } from "../replica/api.js";
+import { BUILT_IN_SHARE } from "../wire/named-locks.js";
 import type { NodeConfig } from "./config.js";
 import type { Rights } from "./rights.js";
 
@@ -17,6 +18,7 @@ export function policyOf(config: NodeConfig, replica: Pick<Replica, "state">, ri
       config.shares.some(({ name, acls, modes }) => name === share && (acls || modes)),
     exposureOf: (share) => rights.exposures?.get(share),
     mayUse: (principal, share) =>
-      config.shares.some(({ name }) => name === share) && rights.rightOf(principal, share) !== "none",
+      share === BUILT_IN_SHARE ||
+      (config.shares.some(({ name }) => name === share) && rights.rightOf(principal, share) !== "none"),
   };
 }

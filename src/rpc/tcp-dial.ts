@@ -83,7 +83,10 @@ export function dialTcp<Out>(target: TcpTarget, method: TwoWayMethod<Out>): Prom
     const timer = setTimeout(late, timerDelay(target.connectMs));
     signal.addEventListener("abort", giveUp);
     // What breaks a socket also closes it.
-    socket.on("error", () => undefined);
+    socket.on("error", ({ code }: NodeJS.ErrnoException) => {
+      if (code === "CERT_HAS_EXPIRED")
+        fail(ErrorCode.NOT_READY, "the node's certificate, or that of its CA, has expired");
+    });
     socket.on("connect", () => (reached = true));
     socket.on(context === null ? "connect" : "secureConnect", () => socket.write(PREFACE));
     socket.on("close", () =>

@@ -9,6 +9,7 @@ export const Kind = {
   handle: 0x20,
   lease: 0x21,
   lock: 0x22,
+  fileToken: 0x23,
   effect: 0x30,
   pending: 0x31,
   nameChange: 0x32,

@@ -7,6 +7,7 @@ import { NEWEST_LEVEL } from "./versions.js";
 import type { Row } from "./row.js";
 import { storedLock } from "./rules/lock-conflict.js";
 import type { Store } from "./store.js";
+import { FileTokenRow } from "./tables/file-tokens.js";
 import { HandleRow } from "./tables/handle-row.js";
 import { misfit } from "./tables/small-fields.js";
 import { LeaseRow } from "./tables/leases.js";
@@ -171,6 +172,12 @@ const TAKERS: Record<Kind, Taker> = {
   [Kind.lock]: (_store, value) => {
     const { handleId, number, lock } = v1.HeldLockRecord.decode(value);
     return new LockRow(idOf(handleId), number, storedLock(lock ?? {}));
+  },
+  [Kind.fileToken]: (store, value) => {
+    const { share, path, token } = v1.FileTokenRecord.decode(value);
+    const row = new FileTokenRow(share, path, token);
+    store.fileTokens.add(row);
+    return row;
   },
   [Kind.effect]: (store, value) => {
     const row = new EffectRow(effectRecord(v1.EffectRecord.decode(value)));

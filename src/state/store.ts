@@ -2,6 +2,7 @@ import { v1 } from "../wire/index.js";
 import { Deadlines } from "./deadlines.js";
 import { Journal, type Row } from "./row.js";
 import { EffectTable } from "./tables/effects.js";
+import { FileTokenTable } from "./tables/file-tokens.js";
 import { HandleRow } from "./tables/handle-row.js";
 import { HandleTable } from "./tables/handles.js";
 import { LeaseRow, LeaseTable } from "./tables/leases.js";
@@ -40,6 +41,7 @@ export class Store {
   readonly sessions = new SessionTable();
   readonly handles = new HandleTable();
   readonly leases = new LeaseTable();
+  readonly fileTokens = new FileTokenTable();
   readonly effects = new EffectTable();
   readonly pending = new PendingTable();
   readonly names = new NameTable();

@@ -157,6 +157,12 @@ const FEATURES = {
    * operator's transfer. A foreign file server chooses its lease, and members forward its heartbeats.
    */
   orderedKeys: 13,
+  /** Handles for locks alone, the record of where named locks live, and the sessions of the Locks service. */
+  namedLocks: 13,
+  /** A disconnect is dated from the last request of a client that holds a lock. */
+  silentClients: 13,
+  /** A file remembers its greatest fencing token. */
+  fileTokens: 13,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

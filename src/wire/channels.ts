@@ -15,11 +15,15 @@ import { limits } from "./limits.js";
 /**
  * What a channel shows, and what it wants to see. A function makes it for each channel again: so certificates may change, and
  * `verify` can judge the certificate of the node that answers. `context` is the same for the raw TCP transport, null without TLS; where it is
- * absent, all calls go by gRPC.
+ * absent, all calls go by gRPC. `problem`: why every node will hang up, if that is known.
  */
 export type ChannelSecurity =
   | ChannelCredentials
-  | { (verify: VerifyOptions): ChannelCredentials; readonly context?: () => SecureContext | null };
+  | {
+      (verify: VerifyOptions): ChannelCredentials;
+      readonly context?: () => SecureContext | null;
+      readonly problem?: (wallMs: number) => string;
+    };
 
 /** TLS with the certificates that `context` has at each dial; none where it has null. */
 export function securityOf(context: () => SecureContext | null): ChannelSecurity {
@@ -33,6 +37,11 @@ export function securityOf(context: () => SecureContext | null): ChannelSecurity
 /** The same security, for a caller that dials gRPC only. */
 export function grpcOnly(security: ChannelSecurity): ChannelSecurity {
   return typeof security === "function" ? (verify: VerifyOptions) => security(verify) : security;
+}
+
+/** See `ChannelSecurity`. Empty: none is known. */
+export function securityProblem(security: ChannelSecurity, wallMs: number): string {
+  return typeof security === "function" ? (security.problem?.(wallMs) ?? "") : "";
 }
 
 /** No TLS. */

@@ -49,6 +49,11 @@ const RETRY_CODES = new Set<ErrorCode>([
   ErrorCode.SHARE_UNAVAILABLE,
 ]);
 
+/** Whether a code travels as UNAVAILABLE, which gRPC's own retry covers. */
+export function isUnavailable(code: ErrorCode): boolean {
+  return RETRY_CODES.has(code);
+}
+
 const NOT_FOUND_CODES = new Set<ErrorCode>([
   ErrorCode.UNKNOWN_NODE,
   ErrorCode.UNKNOWN_SESSION,

@@ -77,6 +77,8 @@ export const limits = {
   /** An open owner or a lock owner of a POSIX session. */
   ownerBytesMax: 1024,
   keysMax: 5_000_000,
+  /** Files that remember a fencing token. Each is a record until the file is deleted. */
+  fileTokensMax: 1_000_000,
   /** Commands in one Batch. */
   batchCommandsMax: 256,
   /** Session timeout bounds; what a client asks is clamped (semantics.md A7). */

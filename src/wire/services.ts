@@ -79,6 +79,11 @@ export const services = {
     Remove: [v1.RemoveRequest, v1.Done],
     MakeDirectory: [v1.MakeDirectoryRequest, v1.Done],
   }),
+  Locks: service("Locks", {
+    Acquire: [v1.AcquireRequest, v1.AcquireReply],
+    Renew: [v1.RenewRequest, v1.RenewReply],
+    Release: [v1.ReleaseRequest, v1.ReleaseReply],
+  }),
   Admin: service("Admin", {
     GetStatus: [v1.GetStatusRequest, v1.NodeState],
     ListNodes: [v1.ListRecordsRequest, v1.ListNodesReply],

@@ -280,6 +280,8 @@ describe("each row of the authorization table", function () {
       descriptor: () => [randomBytes(20)],
       sparesMarked: () => [true],
       putsOnly: () => [true],
+      locksOnly: () => [true],
+      namedLock: () => [true],
       mode: () => [0xe],
       allocation: () => [4096],
       desiredAccess: () => [

@@ -1,68 +1,130 @@
 import assert from "node:assert/strict";
-import { HoldfastError, ErrorCode, type SessionEvents } from "../../src/client/index.js";
-import { GuardedCommand } from "../../src/cli/lock/guarded.js";
-import { watchTenure } from "../../src/cli/lock/tenure.js";
+import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type HeldLock, runGuarded } from "../../src/cli/lock/guarded.js";
+import { ErrorCode, HoldfastError } from "../../src/client/index.js";
 import { until } from "../until.js";
 
-describe("a command under a lock", () => {
-  const ending = (...command: string[]) => new GuardedCommand(command, { HOLDFAST_TOKEN: "7" }).ended;
+const LIFE_MS = 5_000;
+
+describe("a command under a lock", function () {
+  this.timeout(60_000);
+  let directory = "";
+  let file = "";
+  const wrappers: ChildProcess[] = [];
+  beforeEach(() => {
+    directory = mkdtempSync(join(tmpdir(), "holdfast-job-"));
+    file = join(directory, "pid");
+  });
+  afterEach(() => {
+    for (const wrapper of wrappers.splice(0)) wrapper.kill("SIGKILL");
+    rmSync(directory, { recursive: true });
+  });
+
+  function held(leftMs = () => LIFE_MS): HeldLock & { readonly revoke: () => void } {
+    const lost = new AbortController();
+    const revoke = () => lost.abort(new HoldfastError(ErrorCode.FILE_FORCED_CLOSED, "closed"));
+    return {
+      name: "nightly",
+      token: 7,
+      lost: lost.signal,
+      leftMs: () => (lost.signal.aborted ? 0 : leftMs()),
+      revoke,
+    };
+  }
+
+  /** A shell command whose process ignores SIGTERM, and writes its pid. */
+  const stubborn = () => `sh -c 'trap "" TERM; echo $$ > ${file}.new; mv ${file}.new ${file}; exec sleep 50'`;
+
+  async function started(): Promise<number> {
+    await until("the job runs", 30_000, () => existsSync(file));
+    return Number(readFileSync(file, "utf8"));
+  }
+
+  function runs(pid: number): boolean {
+    try {
+      return !readFileSync(`/proc/${pid}/stat`, "utf8").includes(") Z ");
+    } catch {
+      return false;
+    }
+  }
+
+  /** A process that runs the job under a lock which stays confirmed for as long as that process runs. */
+  function wrapper(script: string, onTerminal = false): ChildProcess {
+    const code = `
+      import { runGuarded } from ${JSON.stringify(new URL("../../src/cli/lock/guarded.js", import.meta.url).href)};
+      process.stdin.isTTY = ${onTerminal};
+      const lock = { name: "nightly", token: 7, lost: new AbortController().signal, leftMs: () => 2000 };
+      await runGuarded(["sh", "-c", process.argv[1]], lock, 2000);`;
+    const child = spawn(process.execPath, ["--input-type=module", "-e", code, script], { detached: true });
+    wrappers.push(child);
+    return child;
+  }
 
   it("ends with its own exit code, or as a shell tells of its signal", async () => {
+    const ending = (...command: string[]) => runGuarded(command, held(), LIFE_MS);
     assert.deepEqual(await ending("sh", "-c", "exit $HOLDFAST_TOKEN"), { code: 7 });
     assert.deepEqual(await ending("sh", "-c", "kill -KILL $$"), { code: 137 });
     const none = await ending("/nowhere/to/be/found");
     assert.equal("notStarted" in none && (none.notStarted as NodeJS.ErrnoException).code, "ENOENT");
   });
 
-  it("takes along what it has started", async () => {
-    const command = new GuardedCommand(["sh", "-c", "sleep 100 & wait"], {});
-    command.kill("SIGTERM");
-    assert.deepEqual(await command.ended, { code: 143 });
+  it("takes along what it has left in the background, but no daemon", async () => {
+    const wait = `until [ -e ${file} ]; do sleep 0.01; done`;
+    assert.deepEqual(await runGuarded(["sh", "-c", `${stubborn()} & ${wait}`], held(), LIFE_MS), { code: 0 });
+    assert.equal(runs(await started()), false);
+    rmSync(file);
+    await runGuarded(["sh", "-c", `setsid ${stubborn()} & ${wait}`], held(), LIFE_MS);
+    const daemon = await started();
+    assert.ok(runs(daemon));
+    process.kill(daemon, "SIGKILL");
   });
-});
 
-describe("the tenure of a lock", () => {
-  /** A session and a handle that say what a test says. */
-  function held(lifeMs: number) {
-    const listeners = new Map<string, (event: never) => void>();
-    const session = {
-      on(name: keyof SessionEvents, listener: (event: never) => void) {
-        listeners.set(name, listener);
-        return () => listeners.delete(name);
-      },
-    };
-    const lost = new AbortController();
-    const told: string[] = [];
-    const stop = watchTenure(session, { lost: lost.signal }, lifeMs, {
-      end: (why) => void told.push(why),
-      kill: () => void told.push("kill"),
+  it("is killed once the lock runs out, also where its shell ends at SIGTERM and its child does not", async () => {
+    let leftMs = LIFE_MS;
+    const ending = runGuarded(
+      ["sh", "-c", `${stubborn()}; true`],
+      held(() => leftMs),
+      LIFE_MS,
+    );
+    const pid = await started();
+    leftMs = LIFE_MS * 0.2;
+    assert.deepEqual(await ending, { lost: "no node has responded for 3 s" });
+    assert.equal(runs(pid), false);
+  });
+
+  it("is killed when the lock is revoked, with a child that has left its session and its environment", async () => {
+    const lock = held();
+    const ending = runGuarded(["sh", "-c", `env -i setsid ${stubborn()} & wait`], lock, LIFE_MS);
+    const pid = await started();
+    lock.revoke();
+    assert.deepEqual(await ending, { lost: "the cluster has revoked the lock" });
+    assert.equal(runs(pid), false);
+  });
+
+  it("is not started under a lock that is about to run out", async () => {
+    const ending = await runGuarded(
+      ["touch", file],
+      held(() => 100),
+      LIFE_MS,
+    );
+    assert.deepEqual([Object.keys(ending), existsSync(file)], [["lost"], false]);
+  });
+
+  for (const [signal, onTerminal] of [
+    ["SIGKILL", false],
+    ["SIGKILL", true],
+    ["SIGSTOP", false],
+  ] as const)
+    it(`ends after a ${signal} to the wrapper's group${onTerminal ? ", on a terminal" : ""}`, async () => {
+      const child = wrapper(`setsid ${stubborn()} & wait`, onTerminal);
+      await once(child, "spawn");
+      const pid = await started();
+      assert.ok(child.pid);
+      process.kill(-child.pid, signal);
+      await until("the job has ended", 20_000, () => !runs(pid));
     });
-    return {
-      told,
-      lost,
-      stop,
-      emit: (name: string, event: object = {}) => listeners.get(name)?.(event as never),
-    };
-  }
-
-  it("ends when the cluster says so", async () => {
-    const { told, lost } = held(60_000);
-    lost.abort();
-    assert.deepEqual(told, ["the cluster has revoked the lock"]);
-    await until("what does not end is killed", 10_000, () => told.at(-1) === "kill");
-  });
-
-  it("ends by this side's clock where nobody answers, and goes on where somebody is back in time", async () => {
-    const away = held(1_200);
-    const back = held(1_200);
-    away.emit("disconnected");
-    back.emit("disconnected");
-    back.emit("reconnected");
-    await until("it is ended, then killed", 10_000, () => away.told.length === 2);
-    assert.match(away.told[0] ?? "", /no node has responded/);
-    assert.deepEqual(back.told, []);
-    back.emit("lost", { error: new HoldfastError(ErrorCode.UNKNOWN_SESSION, "the session is gone") });
-    assert.deepEqual(back.told, ["the session is gone"]);
-    back.stop();
-  });
 });

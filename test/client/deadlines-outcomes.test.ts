@@ -149,7 +149,7 @@ describe(`client: deadlines and outcomes (SEED=${SEED})`, () => {
     );
     for (const lock of waiting) lock.catch(() => undefined);
     await world.pass(100);
-    assert.equal(cluster.requests("lock").length, 1 + 4, "half of eight slots");
+    assert.equal(cluster.requests("lock").length, 1 + 4 + 2, "of eight slots, four wait and two try");
     await world.settle(handle.unlock({ offset: 0, length: 1 }), 1_000);
     await world.settle(closeQuietly(handle, cluster));
   });

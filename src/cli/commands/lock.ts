@@ -1,10 +1,11 @@
 import { constants, hostname } from "node:os";
-import { ErrorCode, type Handle, HoldfastError, type Session } from "../../client/index.js";
+import { setTimeout as sleep } from "node:timers/promises";
+import { ErrorCode, HoldfastError, type NamedLock, type Session } from "../../client/index.js";
 import { openSession } from "../connect.js";
 import { parseDuration, usageError, type CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
-import { GuardedCommand } from "../lock/guarded.js";
-import { watchTenure } from "../lock/tenure.js";
+import { runGuarded } from "../lock/guarded.js";
+import { lockPath } from "../../wire/named-locks.js";
 import { quoted } from "../../wire/shell.js";
 
 /** Options of `holdfast lock`. */
@@ -13,10 +14,9 @@ export interface LockCommandOptions {
   readonly shared?: boolean;
   readonly life: string;
   readonly share?: string;
+  readonly minHold?: string;
 }
 
-/** Where locks of this command are files of a share. */
-const DIRECTORY = ".locks";
 const LIFE_MS_MIN = 5_000;
 const LIFE_MS_MAX = 300_000;
 /** After so long the user is told what the command waits for. */
@@ -40,6 +40,9 @@ export async function lockAndRun(
   const lifeMs = parseDuration(options.life, "--life");
   if (lifeMs < LIFE_MS_MIN || lifeMs > LIFE_MS_MAX)
     throw usageError(`--life ${options.life} is not between 5s and 5m`, "write --life 30s");
+  const waitMs = durationOf(options.wait, "--wait") ?? Infinity;
+  const holdMs = durationOf(options.minHold, "--min-hold") ?? 0;
+  const target = targetOf(name, options.share);
   const slow = setTimeout(() => context.say("the cluster has not responded yet: waiting"), SLOW_MS);
   const session = await openSession(context, {
     // Without its arguments, which may be passwords: everybody sees this name, and it goes into bundles.
@@ -51,42 +54,59 @@ export async function lockAndRun(
     void session.close().finally(() => process.exit(128 + constants.signals[signal]));
   process.once("SIGINT", interrupted).once("SIGTERM", interrupted);
   try {
-    const held = await acquire(context, session, name, options, lifeMs);
+    const lock = await acquire(context, session, { name, target, waitMs, shared: options.shared === true });
+    const holdEndsMs = performance.now() + holdMs;
     process.off("SIGINT", interrupted).off("SIGTERM", interrupted);
-    return await run(context, session, held, name, command, lifeMs);
+    const code = await run(context, { ...lock, name }, command, lifeMs);
+    process.once("SIGINT", interrupted).once("SIGTERM", interrupted);
+    while (performance.now() < holdEndsMs && !lock.lost.aborted)
+      await sleep(Math.min(holdEndsMs - performance.now(), TELL_MS));
+    return code;
   } finally {
     await session.close();
   }
 }
 
-interface Held {
-  readonly handle: Handle;
-  readonly token: number;
+function durationOf(text: string | undefined, flag: string): number | undefined {
+  if (text === undefined) return undefined;
+  return text === "0" ? 0 : parseDuration(text, flag);
 }
 
-async function acquire(
-  context: CliContext,
-  session: Session,
-  name: string,
-  options: LockCommandOptions,
-  lifeMs: number,
-): Promise<Held> {
-  const handle = await session.open(await fileOf(session, name, options.share), {
-    disposition: "open-if",
-    timeoutMs: lifeMs,
-  });
-  const deadlineMs = deadlineOf(options.wait);
+/** The name as the library takes it. */
+function targetOf(name: string, share: string | undefined): string {
+  if (/^[^:/]+:/.test(name)) return name;
+  if (name.includes("/"))
+    throw usageError(`${name} is not a valid lock name`, "omit the slashes, or name a file: share:/path");
+  return share === undefined ? name : `${share}:/${lockPath(name)}`;
+}
+
+interface Wanted {
+  readonly name: string;
+  readonly target: string;
+  readonly waitMs: number;
+  readonly shared: boolean;
+}
+
+async function acquire(context: CliContext, session: Session, wanted: Wanted): Promise<NamedLock> {
+  const { name, target, waitMs, shared } = wanted;
   const timer = setTimeout(() => {
-    if (deadlineMs > TELL_MS) context.say(`${name} is held by another client: waiting. See holdfast locks`);
+    if (waitMs > TELL_MS) context.say(`${name} is held by another client: waiting. See holdfast locks`);
   }, TELL_MS);
   try {
-    const { token } = await handle.lock(
-      { offset: 0, length: 1 },
-      { exclusive: options.shared !== true, deadlineMs },
+    const untilMs = performance.now() + waitMs;
+    // However short the wait is, a free lock is taken.
+    const free = await session.tryLock(target, { shared }).catch((error: unknown) => {
+      if (waitMs > 0 && HoldfastError.from(error).code === ErrorCode.FILE_NOT_AVAILABLE) return null;
+      throw error;
+    });
+    const deadlineMs = untilMs - performance.now();
+    if (free === null && deadlineMs <= 0) throw taken(name);
+    return (
+      free ??
+      (await session.lock(target, { shared, deadlineMs }).catch((error: unknown) => {
+        throw IN_VAIN.has(HoldfastError.from(error).code) ? taken(name) : error;
+      }))
     );
-    return { handle, token };
-  } catch (error) {
-    throw error instanceof HoldfastError && IN_VAIN.has(error.code) ? taken(name) : error;
   } finally {
     clearTimeout(timer);
   }
@@ -94,12 +114,6 @@ async function acquire(
 
 /** What a call ends with that has waited for too long; what may have come of it goes with the session. */
 const IN_VAIN: ReadonlySet<ErrorCode> = new Set([ErrorCode.DEADLINE_EXCEEDED, ErrorCode.OUTCOME_UNKNOWN]);
-
-/** For ever, unless it is said otherwise. Not to wait at all is to wait for as long as a response takes. */
-function deadlineOf(wait: string | undefined): number {
-  if (wait === undefined) return Infinity;
-  return wait === "0" ? TELL_MS : parseDuration(wait, "--wait");
-}
 
 function taken(name: string): HoldfastError {
   return new HoldfastError(
@@ -111,46 +125,20 @@ function taken(name: string): HoldfastError {
   );
 }
 
-async function fileOf(session: Session, name: string, share = session.shares.toSorted()[0]): Promise<string> {
-  if (/^[^:/]+:/.test(name)) return name;
-  if (name.includes("/"))
-    throw usageError(`${name} is not a valid lock name`, "omit the slashes, or name a file: share:/path");
-  if (share === undefined)
-    throw new HoldfastError(ErrorCode.UNKNOWN_SHARE, "the cluster has no share to hold the lock file", {
-      next: "add one to the configuration of all nodes",
-    });
-  await session.mkdir(`${share}:/${DIRECTORY}`).catch((error: HoldfastError) => {
-    if (error.code !== ErrorCode.OBJECT_NAME_COLLISION) throw error;
-  });
-  return `${share}:/${DIRECTORY}/${name}`;
-}
-
 async function run(
   context: CliContext,
-  session: Session,
-  { handle, token }: Held,
-  name: string,
+  lock: NamedLock,
   command: readonly string[],
   lifeMs: number,
 ): Promise<number> {
-  let lost = "";
-  const running = new GuardedCommand(command, { HOLDFAST_LOCK: name, HOLDFAST_TOKEN: String(token) });
-  const unwatch = watchTenure(session, handle, lifeMs, {
-    end(why) {
-      lost ||= why;
-      running.kill("SIGTERM");
-    },
-    kill: () => running.kill("SIGKILL"),
-  });
-  const ending = await running.ended;
-  unwatch();
+  const ending = await runGuarded(command, lock, lifeMs);
   if ("notStarted" in ending) {
     context.say(`holdfast: ${command[0]} cannot be run: ${ending.notStarted.message}`);
     return (ending.notStarted as NodeJS.ErrnoException).code === "ENOENT" ? NOT_FOUND : NOT_RUNNABLE;
   }
-  if (lost === "") return ending.code;
+  if ("code" in ending) return ending.code;
   context.say(
-    `holdfast: lock ${name} was lost, and ${command[0]} was terminated: ${lost}. Next: check how far it got`,
+    `holdfast: lock ${lock.name} was lost, and ${command[0]} was terminated: ${ending.lost}. Next: check how far it got`,
   );
   return EXIT.unavailable;
 }

@@ -20,10 +20,14 @@ export function addLock(program: Command): void {
     notes: HELP,
   })
     .usage("[options] <name> -- <command> [arguments...]")
-    .option("--wait <duration>", "how long to wait for the lock, 0 gives up after 1s (default: no limit)")
+    .option("--wait <duration>", "how long to wait for the lock, 0 does not wait (default: no limit)")
+    .option("--min-hold <duration>", "keep the lock for at least so long, also if the command ends sooner")
     .option("--shared", "take a shared lock")
     .option("--life <duration>", "how long the lock survives without a keepalive", "30s")
-    .option("--share <name>", "share whose .locks directory holds the lock file (default: the first share)")
+    .option(
+      "--share <name>",
+      "share whose .locks directory holds the lock file (default: where the cluster keeps named locks)",
+    )
     .action(
       action<[string, string[], LockCommandOptions]>(async (context, name, command, o) =>
         (await import("../commands/lock.js")).lockAndRun(context, name, command, o),

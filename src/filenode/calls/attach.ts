@@ -3,6 +3,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { checkVersion } from "../../wire/file-protocol.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
+import { BUILT_IN_SHARE } from "../../wire/named-locks.js";
 import type { PeerInfo } from "../api.js";
 import type { NodeCore } from "../core.js";
 import { listedShares } from "../resolve.js";
@@ -29,6 +30,7 @@ export async function openSession(
   checkVersion(request.protocolVersion);
   checkTakesSessions(core);
   if (request.sessionId) needFeature(core, "chosenSessionIds", "session ids of the caller's choice");
+  if (peer.oneLock) needFeature(core, "namedLocks", "the Locks service");
   // An operator must follow no link that a user has made.
   const posix = request.posix || peer.identity?.isOperator;
   if (posix) needFeature(core, "posix", "POSIX sessions");
@@ -50,6 +52,7 @@ export async function openSession(
     ...(peer.singleCalls && core.has("unarySessions") ? { singleCalls: true } : {}),
     ...(request.oneAddress && core.has("oneAddressSessions") ? { oneAddress: true } : {}),
     ...(posix ? { posix: true } : {}),
+    ...(peer.oneLock ? { oneLock: true } : {}),
     ...(posix && core.has("lateSessionOpens") ? { connectedBy: core.revision } : {}),
     ...(request.sessionId ? { sessionId: position(request.sessionId, "session id") } : {}),
     ...(login !== "" && core.has("sessionLogins") ? { login } : {}),
@@ -149,7 +152,7 @@ export function isClientOf(record: v1.ISessionRecord, peer: PeerInfo, context: v
   if (peer.resumesById) return record.principal === peer.principal && !!record.posix;
   return (
     record.principal === peer.principal &&
-    sameBytes(record.resumeToken, context.resumeToken) &&
+    (peer.oneLock ? !!record.oneLock : sameBytes(record.resumeToken, context.resumeToken)) &&
     sameBytes(record.clientGuid, checkGuid(context.clientGuid, "client guid"))
   );
 }
@@ -166,6 +169,18 @@ async function notHere(core: NodeCore, id: number): Promise<never> {
     owner: { node: record.owner ?? "" },
     epoch: record.epoch ?? 0,
   });
+}
+
+/** Where named locks live. Until the cluster has recorded that, it is the first share by name, as for release 0.4.0. */
+export function lockShareFor(
+  core: NodeCore,
+  session: OwnedSession,
+  { ingress }: Pick<PeerInfo, "ingress">,
+): string {
+  const { lockShare } = core.options.cluster();
+  if (core.options.shares.has(lockShare)) return lockShare;
+  const [first] = listedShares(core, core.identityOf(session), ingress).sort();
+  return first ?? (core.has("namedLocks") ? BUILT_IN_SHARE : "");
 }
 
 /** What a client needs to know of its session. */

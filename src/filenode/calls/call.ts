@@ -178,11 +178,15 @@ function parkedId(result: v1.ICommandResult): number {
 
 /**
  * Cancels a parked call: it responds CANCELLED, unless its event came first. With `callerGone` the client did
- * not cancel it: the same request may come again, as a new attempt.
+ * not cancel it: the same request may come again, as a new attempt. True: the cancel is committed.
  */
-export async function cancelParked(core: NodeCore, call: Call, callerGone = false): Promise<void> {
+export async function cancelParked(
+  core: NodeCore,
+  call: Pick<Call, "session" | "parkedId">,
+  callerGone = false,
+): Promise<boolean> {
   const pendingId = call.parkedId;
-  if (pendingId === 0) return;
+  if (pendingId === 0) return false;
   const result = await core.options.coordinator.execute({
     // Without a request id: the one of the call belongs to the call.
     cancelPending: {
@@ -191,9 +195,18 @@ export async function cancelParked(core: NodeCore, call: Call, callerGone = fals
       ...(callerGone && core.has("abandonedCalls") ? { callerGone } : {}),
     },
   });
-  // A rejection means that it ended meanwhile; its event says how.
-  if (result.error) return;
+  // A rejection means that it ended meanwhile, and its event says how; or that the log is out of reach.
+  if (result.error) return false;
   core.pending.done(pendingId, { error: { code: ErrorCode.CANCELLED, message: "cancelled by the client" } });
+  return true;
+}
+
+/** Cancels the call that waits under a request id. It may have come on an earlier connection, or at another node. */
+export async function cancelRequest(core: NodeCore, session: OwnedSession, id: v1.IRequestId): Promise<void> {
+  const { pending } = await core.options.coordinator.query({ stale: true, sessionId: session.id });
+  const isMeant = ({ request }: v1.IPendingRecord) =>
+    (request?.slot ?? 0) === (id.slot ?? 0) && request?.sequence === id.sequence;
+  await cancelParked(core, { session, parkedId: pending?.find(isMeant)?.id ?? 0 });
 }
 
 /**

@@ -10,6 +10,8 @@ import type { OpenHandle } from "../sessions/sessions.js";
 
 export function needAccess({ record, path, access: has }: OpenHandle, name: HandleCall): void {
   const { is, granted, verb }: HandleRow = HANDLE_CALLS[name];
+  if (record.locksOnly && is !== "lock" && name !== "stat")
+    throw new HoldfastError(ErrorCode.ACCESS_DENIED, `${verb} ${path}: the handle is for locks alone`);
   if (granted === undefined) return;
   if (record.putsOnly && is === "change" && granted & WRITES_DATA && name !== "put")
     throw new HoldfastError(ErrorCode.ACCESS_DENIED, `${verb} ${path}: the handle is for whole content`, {

@@ -48,9 +48,20 @@ function accessNeeded(request: v1.IOpenRequest): number {
   return asked | access.writeData | (truncates(request) ? 0 : access.delete);
 }
 
+/** A handle for locks alone passes the handles of absent clients, so its open must leave the file as it is. */
+function checkLocksOnly(request: v1.IOpenRequest): void {
+  const { locksOnly, putsOnly, deleteOnClose, lease, appInstance } = request;
+  if (locksOnly && (!putsOnly || replacesContent(request) || deleteOnClose || lease || appInstance))
+    throw new HoldfastError(
+      ErrorCode.INVALID_PARAMETER,
+      "locks_only needs puts_only, and allows no overwrite, delete on close, lease or application instance",
+    );
+}
+
 /** Rejects an open that would change a snapshot, delete what a symbolic link leads to, or overwrite a hidden file unawares. */
 export function checkDisposition({ path, link, stat }: Resolved, request: v1.IOpenRequest): void {
   const { deleteOnClose, fileAttributes, sparesMarked } = request;
+  checkLocksOnly(request);
   if (isInSnapshot(path) && (deleteOnClose || replacesContent(request))) throw writeProtected(path);
   if (isSpecial(stat) && request.disposition !== CREATE) throw hasNoContent(path);
   if (link !== undefined && deleteOnClose)
@@ -124,5 +135,6 @@ export function openCommand(
     ...(call.authSys?.isTrusted && core.has("handleUids") && { uid: call.authSys.uid }),
     ...(mayDelegate && request.nfsDelegationId && { nfsDelegationId: request.nfsDelegationId }),
     ...(request.putsOnly && { putsOnly: true }),
+    ...(request.locksOnly && core.has("namedLocks") && { locksOnly: true, namedLock: !!request.namedLock }),
   };
 }

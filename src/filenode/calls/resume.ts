@@ -53,8 +53,10 @@ export async function resumeSession(
   const id = context.sessionId ?? 0;
   const byId = peer.resumesById === true;
   if (byId) needFeature(core, "posix", "POSIX sessions");
+  if (peer.oneLock) needFeature(core, "namedLocks", "the Locks service");
   const known =
-    core.sessions.get(id) ?? (byId ? undefined : await arrival(core, id, lostOwner || silentUs > 0));
+    core.sessions.get(id) ??
+    (byId || peer.oneLock ? undefined : await arrival(core, id, lostOwner || silentUs > 0));
   // A caller that only knows the number of a session is rejected by the state, and its client notices nothing of it.
   if (known !== undefined && (known.channels.size === 0 || isClientOf(known.record, peer, context))) {
     known.channels.clear();
@@ -65,6 +67,7 @@ export async function resumeSession(
     sessionId: id,
     ...(byId ? { byId } : { clientGuid: checkGuid(context.clientGuid, "client guid") }),
     ...(typeof connectedBy === "number" && core.has("posix") ? { connectedBy } : {}),
+    ...(peer.oneLock ? { oneLock: true } : {}),
     principal: peer.principal,
     resumeToken: context.resumeToken ?? null,
     node: core.node,

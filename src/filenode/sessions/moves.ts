@@ -17,7 +17,8 @@ export function sessionMoved(core: NodeCore, record: v1.ISessionRecord): void {
     if (known !== undefined) dropSession(core, known);
   } else if (core.owns(record)) {
     if (isNew) loadSession(core, record);
-    if (isNew && record.singleCalls && !record.connected) void unattended(core, record.id ?? 0);
+    if (isNew && record.singleCalls && !record.oneLock && !record.connected)
+      void unattended(core, record.id ?? 0);
   } else if (known !== undefined && isNew) {
     dropSession(core, known);
     if (known.channels.size > 0)

@@ -5,6 +5,7 @@ import { filenodeLimits } from "../options.js";
 import { v1 } from "../../wire/index.js";
 import type { FileChannel, PeerInfo } from "../api.js";
 import type { Vfs, VfsFile, VfsStat } from "../../vfs/api.js";
+import type { Silence } from "./silence.js";
 import type { Orphans } from "./orphans.js";
 import { ChannelSequence } from "./channel-sequence.js";
 import { idKey } from "../ids.js";
@@ -152,6 +153,8 @@ export class OwnedSession {
   readonly closesInFlight = new Set<string>();
   /** What its client left in earlier sessions, if it has asked for that to be closed. */
   orphans: Orphans | null = null;
+  /** Null: its client has not asked to be disconnected when it falls silent. */
+  silence: Silence | null = null;
   /** See `Fence.generation`. Zero: it has never had a reason to request a delegation. */
   generation = 0;
 

@@ -8,7 +8,7 @@ import type { NodeCore } from "../core.js";
  * block other clients. So its protocol is asked to reconnect them on its behalf.
  */
 export async function unattended(core: NodeCore, sessionId: number): Promise<void> {
-  const { sessions, handles, leases } = await core.options.coordinator.query({ sessionId });
+  const { sessions } = await core.options.coordinator.query({ sessionId });
   const session = sessions?.[0];
   if (session === undefined || session.connected || !core.owns(session)) return;
   const context: v1.ICallContext = {
@@ -18,13 +18,19 @@ export async function unattended(core: NodeCore, sessionId: number): Promise<voi
     channelSequence: session.channelSequence ?? 0,
     protocolVersion: FILE_PROTOCOL_VERSION,
   };
-  const reconnects = (handles ?? [])
-    .filter(({ state, kind }) => state === v1.HandleState.HANDLE_OPEN && kind !== v1.HandleKind.PLAIN)
-    .map((handle) => reconnectOf(handle, leases ?? []));
   core.onUnattended(
     { principal: session.principal ?? "", address: "", singleCalls: true },
-    { resume: { context }, reconnects },
+    { resume: { context } },
   );
+}
+
+/** What would reconnect the handles of a session that are not connected. */
+export async function missingReconnects(core: NodeCore, sessionId: number): Promise<v1.IReconnectRequest[]> {
+  const { handles, leases } = await core.options.coordinator.query({ stale: true, sessionId });
+  return (handles ?? [])
+    .filter(({ state, kind }) => state === v1.HandleState.HANDLE_OPEN && kind !== v1.HandleKind.PLAIN)
+    .filter(({ connected }) => !connected)
+    .map((handle) => reconnectOf(handle, leases ?? []));
 }
 
 function reconnectOf(handle: v1.IHandleRecord, leases: readonly v1.ILeaseRecord[]): v1.IReconnectRequest {

@@ -14,6 +14,7 @@ import { toServiceError } from "../../wire/grpc-errors.js";
 import type { v1 } from "../../wire/index.js";
 import type { FileNode, PeerInfo } from "../../filenode/api.js";
 import { FORWARDED, FORWARDED_FOR, type FileServiceForwarder, ingressOf } from "./forward.js";
+import { acquire, type HolderCall, release, renew } from "./lock-holders.js";
 import { serveStream } from "./stream.js";
 import { UnaryCalls } from "../stateless-sessions.js";
 
@@ -50,9 +51,10 @@ const IN_SESSION: Readonly<Record<string, readonly [keyof v1.IFileRequest, keyof
   MakeDirectory: ["makeDirectory", "done"],
 };
 
-/** The gRPC handlers of FileService; `close` lets go of thin clients' sessions. */
+/** The gRPC handlers of FileService and Locks; `close` lets go of thin clients' sessions. */
 export function fileServiceHandlers(parts: FileServiceParts): {
   readonly handlers: UntypedServiceImplementation;
+  readonly lockHandlers: UntypedServiceImplementation;
   close(): void;
 } {
   const unary = new UnaryCalls(parts.node, parts.runtime);
@@ -120,7 +122,18 @@ export function fileServiceHandlers(parts: FileServiceParts): {
       (request) => ({ [body]: request }),
       (response) => response[reply],
     );
-  return { handlers, close: () => unary.close() };
+  const ofHolder =
+    <Request, Reply>(run: (call: HolderCall, request: Request) => Promise<Reply>) =>
+    (call: ServerUnaryCall<Request, Reply>, callback: sendUnaryData<Reply>): void => {
+      const gone = new AbortController();
+      call.on("cancelled", () => gone.abort());
+      run({ node: parts.node, peer: peerOf(call), signal: gone.signal }, call.request).then(
+        (reply) => callback(null, reply),
+        (error: unknown) => callback(toServiceError(error)),
+      );
+    };
+  const lockHandlers = { Acquire: ofHolder(acquire), Renew: ofHolder(renew), Release: ofHolder(release) };
+  return { handlers, lockHandlers, close: () => unary.close() };
 }
 
 /** Only a stream can ask for an operator's rights: a unary call may have been passed on, with a member's certificate. */

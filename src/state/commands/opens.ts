@@ -3,6 +3,7 @@ import type { Decoded } from "../../wire/decoded.js";
 import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
+import { BUILT_IN_SHARE } from "../../wire/named-locks.js";
 import { EventKind } from "../events.js";
 import { type Id, idOf, shortHex } from "../ids.js";
 import { takeOverApplication } from "../steps/app-instance.js";
@@ -11,6 +12,7 @@ import { recallReclaims, reclaimsRecalled } from "../steps/delegation-rows.js";
 import { enterSession } from "../steps/fence.js";
 import { openIdentity, reconnectIdentity } from "../steps/identity.js";
 import { askedKey, clientsKey } from "../steps/lease-rows.js";
+import { isNamedLock, settleLockShare } from "../steps/named-locks.js";
 import { openResult } from "../steps/new-handle.js";
 import { attemptOpen } from "../steps/opening.js";
 import { mayRun } from "../steps/ownership.js";
@@ -71,7 +73,7 @@ function resumeRepeated(tx: Tx, session: SessionRow, result: v1.ICommandResult):
 }
 
 function open(tx: Tx, session: SessionRow, command: Decoded<v1.IOpenHandle>, digest: Id): v1.ICommandResult {
-  const problem = openProblem(tx, session, command);
+  const problem = openProblem(tx, session, command) ?? settleLockShare(tx, command);
   if (problem !== null) return problem;
   const takeover = takeOverApplication(tx, session, command);
   if (takeover !== null && "refuse" in takeover) return takeover.refuse;
@@ -86,10 +88,11 @@ function open(tx: Tx, session: SessionRow, command: Decoded<v1.IOpenHandle>, dig
 
 /** What is wrong with a create by itself, without a look at the file or its handles. */
 export function openProblem(tx: Tx, session: SessionRow, command: Decoded<v1.IOpenHandle>): Problem {
+  const isBuiltIn = command.share === BUILT_IN_SHARE && isNamedLock(tx, command);
   return firstProblem(
     guidProblem("handle id", command.handleId),
     optionalGuidProblem("create guid", command.createGuid),
-    shareProblem(tx.store.share(command.share), command.share),
+    isBuiltIn ? null : shareProblem(tx.store.share(command.share), command.share),
     pathProblem("path", command.path),
     optionalGuidProblem("lease key", command.lease?.key),
     optionalGuidProblem("parent lease key", command.lease?.parentKey),

@@ -8,6 +8,7 @@ import { endSession } from "../steps/closing.js";
 import { closeFragile } from "../steps/disconnecting.js";
 import { closesLater, type BulkClose, BULK_CLOSES } from "../steps/bulk-close.js";
 import { enterSession, checkNode } from "../steps/fence.js";
+import { endLockWaits } from "../steps/named-locks.js";
 import { markDisconnected, mayRun, moveSession, noteReturn } from "../steps/ownership.js";
 import { inheritPause, noteExpiry } from "../steps/pauses.js";
 import { finishPending } from "../steps/parking.js";
@@ -122,6 +123,7 @@ function create(tx: Tx, command: Decoded<v1.IOpenSession>): SessionRow {
       login: loginOf(tx, command),
       singleCalls: tx.has("unarySessions") && command.singleCalls === true,
       posix: tx.has("posix") && command.posix,
+      oneLock: tx.has("namedLocks") && command.oneLock,
     }),
   );
   tx.store.sessions.add(session);
@@ -239,7 +241,9 @@ export function connectSession(tx: Tx, command: Decoded<v1.IConnectSession>): v1
       next: "open a new session",
     });
   const r = session.r;
-  const isProved = byId ? r.posix : idOf(r.resumeToken) === idOf(command.resumeToken);
+  const isProved = byId
+    ? r.posix
+    : (r.oneLock && command.oneLock) || idOf(r.resumeToken) === idOf(command.resumeToken);
   const isClient = r.principal === command.principal && isProved;
   if (!isClient)
     return fail(ErrorCode.ACCESS_DENIED, `session ${r.id} belongs to another principal or client`);
@@ -278,7 +282,7 @@ function moveProblem(tx: Tx, session: SessionRow, node: string): v1.ICommandResu
   const details = { owner: tx.store.address(r.owner), epoch: r.epoch };
   const ownerUp = tx.store.nodes.get(r.owner)?.up ?? false;
   if (!ownerUp) return null;
-  if (r.posix) return releaseFirst(tx, session);
+  if (r.posix || r.oneLock) return releaseFirst(tx, session);
   if (r.connected)
     return fail(ErrorCode.NOT_OWNER, `session ${r.id} is owned by ${r.owner}, which is up`, details);
   // The owner may be in the middle of one: it alone knows how far it came.
@@ -291,7 +295,7 @@ function moveProblem(tx: Tx, session: SessionRow, node: string): v1.ICommandResu
 }
 
 /**
- * A POSIX client cannot be sent to another node, so its session comes to it once the owner has ended what runs (semantics.md P1).
+ * A POSIX client cannot be sent to another node, nor can a holder of the Locks service. So its session comes to it once the owner has ended what runs (semantics.md P1).
  * The session's id in the rejection says that the wait is short.
  */
 function releaseFirst(tx: Tx, session: SessionRow): v1.ICommandResult | null {
@@ -362,8 +366,9 @@ export function disconnectSession(tx: Tx, command: Decoded<v1.IDisconnectSession
       ErrorCode.NO_CHANGE,
       `connection ${command.connection} of session ${session.r.id} is not the present one`,
     );
-  markDisconnected(tx, session);
+  markDisconnected(tx, session, tx.has("silentClients") ? command.silentMs : 0);
   closeFragile(tx, session, BULK_CLOSES.disconnected);
+  endLockWaits(tx, session);
   tx.emitSession(EventKind.sessionDisconnected, "", session, `session ${session.r.id} lost its client`);
   return sessionResult(session);
 }

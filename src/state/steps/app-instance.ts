@@ -11,6 +11,7 @@ import { fail, type Tx } from "../tx.js";
 import { closeHandle } from "./closing.js";
 import { effectText } from "./effect-conflicts.js";
 import { upNodes } from "./file-locks.js";
+import { tokenProblem } from "./file-tokens.js";
 import { byHandleId } from "./order.js";
 import { finishPending } from "./parking.js";
 import { mayAppend } from "./write-barriers.js";
@@ -34,6 +35,8 @@ export function takeOverApplication(tx: Tx, session: SessionRow, command: Decode
   const instance = command.appInstance;
   const id = idOf(instance?.id);
   if (!instance || id === "") return null;
+  const stale = tokenProblem(tx, command);
+  if (stale !== null) return { refuse: stale };
   const earlier = opensOfInstance(tx, session, command, id);
   for (const handle of earlier) {
     if (isNewer(instance, handle.extras?.appInstance ?? {})) continue;

@@ -18,7 +18,7 @@ import { byId } from "../tables/pending.js";
 import type { Tx } from "../tx.js";
 
 export function isMandatoryFor(other: HandleTraits, locker: HandleRow): boolean {
-  return other !== locker && other.holds && !(other.isPosix && locker.isPosix);
+  return other !== locker && other.holds && !other.locksOnly && !(other.isPosix && locker.isPosix);
 }
 
 /** Other nodes that serve open handles for which a lock of this one is mandatory. */

@@ -12,6 +12,7 @@ import { handleOfEffect } from "./effects.js";
 import { addEffect, dropEffect, tellOwner } from "./effect-rows.js";
 import { presentFileId } from "./file-ids.js";
 import { endHold } from "../legacy/directory-hold.js";
+import { forgetTokens, moveTokens } from "./file-tokens.js";
 import { appendMark, noteLinked, noteNameChange, noteNameChangeBy } from "./names.js";
 import { completeOpen } from "./new-handle.js";
 import { byHandleId } from "./order.js";
@@ -161,6 +162,7 @@ function finishCreate(tx: Tx, effect: EffectRow, outcome: v1.IFinishEffect): v1.
 function finishDelete(tx: Tx, effect: EffectRow, outcome: v1.IFinishEffect): v1.ICommandResult {
   const r = effect.r;
   noteNameChangeBy(tx, effect, r.path, r.directory);
+  forgetTokens(tx, r.share, r.path);
   followKept(tx, effect, r.path, r.fileId, outcome.keptAt ?? "");
   const handle = handleOfEffect(tx, effect);
   noteChangedBy(tx, effect, r.path);
@@ -225,6 +227,7 @@ function finishRename(tx: Tx, effect: EffectRow, outcome: v1.IFinishEffect): v1.
   const { handles, leases } = tx.store;
   noteNameChangeBy(tx, effect, r.path, r.directory);
   noteNameChange(tx, r.share, r.targetPath, r.directory);
+  moveTokens(tx, r.share, r.path, r.targetPath);
   followKept(tx, effect, r.targetPath, r.targetFileId, outcome.keptAt ?? "");
   const moved = [...handles.paths.at(r.share, r.path), ...handles.paths.below(r.share, r.path)];
   // Sorted: indexes may hold rows in another order after a load, and events are in the order of this loop.

@@ -21,6 +21,8 @@ export type Step = { readonly refuse: v1.ICommandResult } | { readonly waitFor: 
 /** An open, or an effect, that wants at a file. */
 export interface Aspirant extends Actor, OpenMode {
   readonly overwrites: boolean;
+  /** It will touch no data. */
+  readonly locksOnly?: boolean;
 }
 
 /** The handles that others on a file have to reckon with, in a fixed order. */
@@ -44,13 +46,14 @@ export function mayObstruct(holder: HandleTraits, aspirant: Aspirant): boolean {
 
 /**
  * What an aspirant gets while protected holders are away (semantics.md C5): without H on their lease the file is closed
- * to everybody, at once, even where share modes would allow it. A POSIX handle holds nobody off (P1).
+ * to everybody, at once, even where share modes would allow it. A POSIX handle holds nobody off (P1), nor does one for locks alone (F11).
  */
 export function absentHolders(tx: Tx, holders: readonly HandleRow[], aspirant: Aspirant): Step {
   for (const holder of holders) {
     if (holder.isConnected || !(holder.isProtected || holder.forgotten) || !holder.isOpen) continue;
-    if (holder.isPosix) continue;
+    if (holder.isPosix || holder.locksOnly) continue;
     const lease = tx.store.leases.of(holder);
+    if (aspirant.locksOnly && lease === undefined) continue;
     const held = toLeaseState(lease?.r.state ?? 0);
     if (contention(held, holder.hasLocks, contender(tx, aspirant, holder)) !== "unavailable") continue;
     if (closeForgotten(tx, holder)) continue;

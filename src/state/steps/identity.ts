@@ -24,6 +24,9 @@ export function openIdentity(command: Decoded<v1.IOpenHandle>): Uint8Array {
   copy.early = false;
   copy.sole = false;
   copy.nfsDelegationId = NONE;
+  // A node sets these only once the cluster has named locks, which may be between a call and its retry.
+  copy.locksOnly = false;
+  copy.namedLock = false;
   // What stands under other letters of the name may be another thing at the repeat.
   copy.path = command.askedPath || command.path;
   copy.askedPath = "";

@@ -11,7 +11,9 @@ import { shareBits } from "../tables/small-fields.js";
 import type { Tx } from "../tx.js";
 import { locksBeside } from "../legacy/lock-lists.js";
 import { endsNoLease } from "./breaks.js";
+import { rememberToken } from "./file-tokens.js";
 import { firstLease, grantTo } from "./lease-grants.js";
+import { isForLocksOnly } from "./named-locks.js";
 import { barrierOf } from "./write-barriers.js";
 
 /** Reserves the handle: its id and guid are taken from now on, a replay finds it. */
@@ -53,6 +55,7 @@ export function draftHandle(
   handle.kind = kindFor(tx, command, share);
   handle.deleteInitial = command.deleteOnClose;
   handle.putsOnly = tx.has("puts") && command.putsOnly;
+  handle.locksOnly = isForLocksOnly(tx, command);
   handle.timeoutMs = timeoutFor(command, share, handle.kind);
   handle.leaseKey = "";
   handle.channelSequence = command.channelSequence & 0xffff;
@@ -129,6 +132,7 @@ export function completeOpen(tx: Tx, handle: HandleRow, outcome: OpenOutcome): v
   settleKind(handle, lease?.r.state ?? 0);
   handle.replayEligible = isReplayEligible(handle);
   watchDeadline(tx, handle);
+  rememberToken(tx, handle);
   tx.touchHandle(handle);
   if (outcome.action !== v1.CreateAction.OPENED) {
     const { share, path, client } = handle;

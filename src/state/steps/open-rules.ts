@@ -28,6 +28,7 @@ import {
   waitingText,
 } from "./holders.js";
 import { disturbsLeases, leaseKeyProblem } from "./lease-grants.js";
+import { isForLocksOnly } from "./named-locks.js";
 import { changedSince, flushedSince } from "./names.js";
 import { mayAddName } from "./new-names.js";
 import { isNfsDelegation, recallNfsForOpen } from "./nfs-delegations.js";
@@ -59,7 +60,7 @@ export function outcomeOf(tx: Tx, command: Decoded<v1.IOpenHandle>): Disposition
     : outcome;
 }
 
-function aspirantOf(session: SessionRow, command: Decoded<v1.IOpenHandle>): Aspirant {
+function aspirantOf(tx: Tx, session: SessionRow, command: Decoded<v1.IOpenHandle>): Aspirant {
   const replaces = overwrites(command.disposition);
   let access = accessOf(command);
   // Replacing data or the file needs the right to, whether it was asked for or not.
@@ -72,6 +73,7 @@ function aspirantOf(session: SessionRow, command: Decoded<v1.IOpenHandle>): Aspi
     access,
     share: shareBits(command.shareMode),
     overwrites: replaces,
+    locksOnly: isForLocksOnly(tx, command),
   };
 }
 
@@ -95,7 +97,7 @@ export function mayOpen(
 function decide(tx: Tx, attempt: OpenAttempt, reserved: HandleRow | null, outcome: DispositionOutcome): Step {
   const { command, session } = attempt;
   const own = handleOfOwner(tx, session, command);
-  const aspirant = aspirantOf(session, command);
+  const aspirant = aspirantOf(tx, session, command);
   if (own !== undefined) Object.assign(aspirant, unitedMode(own, command));
   const share = command.share;
   const path = command.path;

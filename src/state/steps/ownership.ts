@@ -72,15 +72,17 @@ function owesFence(tx: Tx, session: SessionRow, to: string): boolean {
   return r.takenOver || !(tx.store.nodes.get(r.owner)?.up ?? false);
 }
 
-/** The session's client is away from now on; its handles' deadlines follow from the note. */
-export function markDisconnected(tx: Tx, session: SessionRow): void {
+/** The session's client is away, and has been for `silentMs`; its handles' deadlines follow from the note. */
+export function markDisconnected(tx: Tx, session: SessionRow, silentMs = 0): void {
   const r = session.r;
   if (!r.connected) return;
   endDelegations(tx, session, !mayRun(tx, session));
   r.connected = false;
-  r.disconnects = [...r.disconnects, { connection: r.connection, atMs: tx.nowMs }].slice(-DISCONNECTS_KEPT);
-  r.deadlineMs = tx.nowMs + Math.max(r.timeoutMs, r.handleTimeoutMaxMs);
-  tx.store.deadlines.schedule(session, tx.nowMs + Math.min(r.timeoutMs, session.handleTimeoutMinMs));
+  // Zero would mean that the connection has not ended.
+  const atMs = silentMs === 0 ? tx.nowMs : Math.max(1, tx.nowMs - silentMs);
+  r.disconnects = [...r.disconnects, { connection: r.connection, atMs }].slice(-DISCONNECTS_KEPT);
+  r.deadlineMs = atMs + Math.max(r.timeoutMs, r.handleTimeoutMaxMs);
+  tx.store.deadlines.schedule(session, atMs + Math.min(r.timeoutMs, session.handleTimeoutMinMs));
   tx.store.deadlines.schedule(session, r.deadlineMs);
   tx.touchSession(session);
 }

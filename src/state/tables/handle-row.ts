@@ -23,7 +23,15 @@ export interface HandleExtras {
 }
 
 /** Fields that only few handles have, and those that follow from the session. */
-type Rare = keyof HandleExtras | "putsOnly" | "forgotten" | "sole" | "recalled" | "connected" | "deadlineMs";
+type Rare =
+  | keyof HandleExtras
+  | "putsOnly"
+  | "locksOnly"
+  | "forgotten"
+  | "sole"
+  | "recalled"
+  | "connected"
+  | "deadlineMs";
 
 /** The record of a handle: what every handle has is always present. */
 export type HandleRecord = Full<Omit<v1.IHandleRecord, Rare>> & Pick<v1.IHandleRecord, Rare>;
@@ -204,6 +212,7 @@ export class HandleRow extends SmallFields {
       formatVersion: 1,
       connection: this.connection,
       ...(this.putsOnly ? { putsOnly: true } : {}),
+      ...(this.locksOnly ? { locksOnly: true } : {}),
       ...(this.forgotten ? { forgotten: true } : {}),
       ...(this.sole ? { sole: true } : {}),
       ...(this.recalled ? { recalled: true } : {}),
@@ -257,6 +266,7 @@ export class HandleRow extends SmallFields {
     row.replayEligible = record.replayEligible ?? false;
     row.deleteInitial = record.deleteOnCloseInitial ?? false;
     row.deleteSet = record.deleteOnCloseSet ?? false;
+    row.locksOnly = record.locksOnly ?? false;
     row.putsOnly = record.putsOnly ?? false;
     row.forgotten = record.forgotten ?? false;
     row.sole = record.sole ?? false;

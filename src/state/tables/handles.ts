@@ -21,6 +21,7 @@ export type HandleTraits = Pick<
   | "isOpen"
   | "isPosix"
   | "sole"
+  | "locksOnly"
 >;
 
 const GROUPING: Grouping<HandleRow, HandleTraits> = {
@@ -36,6 +37,7 @@ const GROUPING: Grouping<HandleRow, HandleTraits> = {
     isOpen,
     isPosix,
     sole,
+    locksOnly,
   }) => ({
     holds,
     isConnected,
@@ -48,6 +50,7 @@ const GROUPING: Grouping<HandleRow, HandleTraits> = {
     isOpen,
     isPosix,
     sole,
+    locksOnly,
   }),
   keyOf: (row) => {
     const flags =
@@ -58,6 +61,7 @@ const GROUPING: Grouping<HandleRow, HandleTraits> = {
       (+row.hasLocks << 4) |
       (+row.isOpen << 5) |
       (+row.sole << 6) |
+      (+row.locksOnly << 11) |
       (+row.isPosix << 7);
     return `${flags | (row.shareBits << 8)} ${row.grantedAccess} ${row.ownerNode}`;
   },

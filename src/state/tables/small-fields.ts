@@ -27,6 +27,7 @@ const SMALL = {
   forgotten: [20, 2],
   sole: [21, 2],
   recalled: [22, 2],
+  locksOnly: [23, 2],
 } as const;
 
 /**
@@ -104,6 +105,12 @@ export abstract class SmallFields extends Row {
     this.put("deleteSet", marked ? 1 : 0);
   }
 
+  get locksOnly(): boolean {
+    return this.get("locksOnly") !== 0;
+  }
+  set locksOnly(only: boolean) {
+    this.put("locksOnly", only ? 1 : 0);
+  }
   get putsOnly(): boolean {
     return this.get("putsOnly") !== 0;
   }
