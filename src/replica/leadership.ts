@@ -4,16 +4,22 @@ import type { v1 } from "../wire/index.js";
 import type { MemberChange } from "./api.js";
 import type { Member } from "./member.js";
 import type { Handover, Spreading } from "./member-state.js";
-import { changeProblem, takesVote, toConfChange } from "./membership.js";
+import { changeProblem, nameOf, takesVote, toConfChange } from "./membership.js";
 import { outcomeUnknown } from "./proposals.js";
 import { readBarrier } from "./reads.js";
-import { advantageOf, bestSuccessor } from "./succession.js";
+import { advantageOf, bestSuccessor, isFullerThanLeader } from "./succession.js";
 
 // ---- who leads -------------------------------------------------------------------------------------------------------
 
 /** Resolves with null when `to` leads, or with why it does not. */
 export function transferLeadership(member: Member, to: RaftId): Promise<v1.IErrorDetail | null> {
   if (member.role.leaderId === to) return Promise.resolve(transferError(to, "target-is-leader"));
+  if (isFullerThanLeader(member, to))
+    return Promise.resolve(
+      errorDetail(ErrorCode.PRECONDITION_FAILED, `the disk of ${nameOf(member, to)} is nearly full`, {
+        next: "free space on it, or choose another member",
+      }),
+    );
   const reason = member.raft.transferLeader(to);
   member.schedule();
   if (reason !== null) return Promise.resolve(transferError(to, reason));

@@ -110,7 +110,8 @@ export function commandKind(command: Uint8Array): number {
 
 /**
  * Commands that make the state larger, by field number in `v1.Command`: rejected while the leader's disk is nearly full.
- * Closing, renewing, expiring, taking over and finishing what was begun always go on.
+ * Closing, renewing, expiring, taking over and finishing what was begun always go on, and so do operators' transfers and
+ * drains, by which they take an ill node out of service.
  */
 const GROWTH = new Set([
   8, // DefineShare
@@ -120,7 +121,6 @@ const GROWTH = new Set([
   44, // SetBlob
   60, // ClaimKey
   61, // StoreKey
-  80, // BeginOperation
 ]);
 const LOCK = 36;
 const BATCH = 100;

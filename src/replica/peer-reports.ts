@@ -113,6 +113,7 @@ export function ownReport(member: Member): v1.IPeerReport {
     links: peers.filter(([, peer]) => isLinked(member, peer)).length,
     applied: member.position.index,
     stalls: hasStalled(member),
+    diskLow: member.deps.diskLow(),
     diskMs: Math.round(Math.max(member.fitness.disk.ms, hungMs(member))),
   };
 }

@@ -1,12 +1,12 @@
 /**
- * Which member should lead. All members rank each other alike: a disk that is not slow counts first, and then the number of
- * working links. Leadership moves of its own accord only up that ranking, so it does not move back and forth.
+ * Which member should lead. All members rank each other alike: that one can accept writes counts first, then a disk that is not
+ * slow, and then the number of working links. Leadership moves of its own accord only up that ranking.
  */
 import type { RaftId } from "../raft/index.js";
 import type { v1 } from "../wire/index.js";
 import type { Member } from "./member.js";
 import { nameOf } from "./membership.js";
-import { isSlowDisk, LASTING_ROUNDS, ownReport } from "./peer-reports.js";
+import { DISK_STALL_MS, isSlowDisk, LASTING_ROUNDS, ownReport } from "./peer-reports.js";
 
 /** A transfer that fails has held up all proposals for an election timeout, so the next one waits so many rounds more. */
 const RETRY_ROUNDS = 3;
@@ -27,11 +27,25 @@ export function bestSuccessor(member: Member): RaftId {
 
 /** Positive if the peer would lead better than this member, and negative if worse. Zero for one that has not reported. */
 export function advantageOf(member: Member, id: RaftId): number {
-  const { peers } = member.reports;
-  const report = peers.get(id)?.report;
-  const rank = ({ links, diskMs }: v1.IPeerReport) =>
-    (links ?? 0) - (isSlowDisk(member, diskMs ?? 0) ? peers.size + 1 : 0);
-  return report?.hears ? rank(report) - rank(ownReport(member)) : 0;
+  const report = member.reports.peers.get(id)?.report;
+  return report?.hears ? rankOf(member, report) - rankOf(member, ownReport(member)) : 0;
+}
+
+function rankOf(member: Member, report: v1.IPeerReport): number {
+  const [links, diskMs] = [report.links ?? 0, report.diskMs ?? 0];
+  const isSlow = isSlowDisk(member, diskMs);
+  const reachesMajority = 2 * (links + 1) > member.position.confState.voters.length;
+  // Free space is of no use on a disk that hangs, or at a member that cannot be elected.
+  const acceptsWrites = !report.diskLow && reachesMajority && !(isSlow && diskMs >= DISK_STALL_MS);
+  const allLinks = member.reports.peers.size + 1;
+  return links + (isSlow ? 0 : allLinks) + (acceptsWrites ? 2 * allLinks : 0);
+}
+
+/** True if the member's disk is nearly full, and that of the leader is not: it would give the leadership back at once. */
+export function isFullerThanLeader(member: Member, id: RaftId): boolean {
+  const isLow = (of: RaftId) =>
+    of === member.raftId ? member.deps.diskLow() : !!member.reports.peers.get(of)?.report.diskLow;
+  return isLow(id) && !isLow(member.role.leaderId);
 }
 
 /** Called once in each round of reports. Returns why this member should give its leadership away now, or null. */
@@ -42,6 +56,7 @@ export function successionReason(member: Member): string | null {
   reports.outrankedRounds = advantageOf(member, successor) > 0 ? reports.outrankedRounds + 1 : 0;
   if (reports.outrankedRounds <= LASTING_ROUNDS) return null;
   reports.outrankedRounds = -RETRY_ROUNDS;
+  if (member.deps.diskLow()) return "its disk is nearly full";
   const diskMs = ownReport(member).diskMs ?? 0;
   if (isSlowDisk(member, diskMs)) return `a write to the log takes ${diskMs} ms`;
   // A link that drops large packets fails only at the leader, so each leader would find that another member has more links.

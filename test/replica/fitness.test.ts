@@ -5,6 +5,7 @@ import { ErrorCode } from "../../src/wire/errors.js";
 import { seedOr } from "../soak.js";
 import { bareMember } from "./bare-member.js";
 import { storeKey, TestCluster, versionOf } from "./cluster.js";
+import { createStateMachine } from "../../src/state/index.js";
 
 const SEED = seedOr(1);
 
@@ -70,6 +71,34 @@ describe("replica, fitness to lead and time", () => {
     cluster.member(leader.raftId).diskLow = false;
     assert.equal((await cluster.world.settled(follower.propose(storeKey("z")))).error, undefined);
     await cluster.world.until("the leader has it too", () => versionOf(leader, "z") === 1);
+  });
+
+  it("hands over from a nearly full disk, also to a member with fewer links, and is not handed back to", async () => {
+    const cluster = await TestCluster.of(3, SEED, {}, createStateMachine);
+    const full = await cluster.ready();
+    const [a, b] = cluster.running.filter((replica) => replica !== full).map(({ raftId }) => raftId);
+    cluster.network.cut(a ?? 0, b ?? 0, true);
+    await cluster.world.pass(3_000);
+    cluster.member(full.raftId).diskLow = true;
+    await cluster.world.until("another leads", () => (cluster.leader ?? full) !== full, 3_000);
+    const next = await cluster.ready();
+    const { term } = next.leader();
+    const moved = await cluster.world.settled(next.transferLeadership(full.raftId));
+    assert.match(moved?.message ?? "", /nearly full/);
+    await cluster.world.pass(20_000);
+    assert.equal(next.leader().term, term);
+    assert.equal(
+      (await cluster.world.settled(full.propose({ defineShare: { share: { name: "z" } } }))).error?.message,
+      undefined,
+    );
+  });
+
+  it("stays leader while all disks are nearly full", async () => {
+    const cluster = await TestCluster.of(3, SEED, {}, createStateMachine);
+    const { term } = (await cluster.ready()).leader();
+    for (const member of cluster.members.values()) member.diskLow = true;
+    await cluster.world.pass(20_000);
+    assert.equal(cluster.leader?.leader().term, term);
   });
 
   it("keeps cluster time going at the leader, still without one, and never back", async () => {

@@ -100,6 +100,7 @@ describe("log record", () => {
       { lock: { elements: [{ length: 1, unlock: true }] } },
       { connectSession: {} },
       { nodeDown: {} },
+      { beginOperation: {} },
       { registerNode: {} },
       { finishEffect: {} },
       { releaseKey: {} },
