@@ -27,6 +27,16 @@ export const LEAN_BUGS = {
     breaks: "a host takes a mount that only hangs for one that has ended",
     patches: [["fence/remounts.js", "await point.hasEnded()", "true"]],
   },
+  lateStoreRollsKeyBack: {
+    rule: "resume keys",
+    breaks: "a paused coordinator commits its copy of a store after a later one",
+    patches: [["state/steps/key-fence.js", "sequence === 0 ||", "true ||"]],
+  },
+  keyEpochRepeats: {
+    rule: "resume keys",
+    breaks: "a key that is released and claimed again gets an epoch that it has had",
+    patches: [["state/steps/key-rows.js", "retireKeyEpoch(tx, key.epoch);", ""]],
+  },
   leaseWithoutBarrier: {
     rule: "F10",
     breaks: "a write at a node that has not heard of a lease yet never breaks it",

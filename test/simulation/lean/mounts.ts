@@ -79,7 +79,8 @@ export class Mounts {
   }
 
   fence(leader: ClusterNode, name: string): Promise<string> {
-    const node = this.world.node(name) as ClusterNode;
+    const node = this.world.node(name);
+    if (node === undefined) return Promise.resolve("a foreign file server has no mount");
     const { used } = this.hostOf(node);
     return this.program(leader, () => this.evict(node, used)).then(() => `evicted ${used.identity}`);
   }

@@ -4,6 +4,7 @@ import type { Prng } from "../../../src/testing/sim/prng.js";
 import { failureOf } from "../../../src/testing/cluster-world/run-cluster.js";
 import { Clients } from "./clients.js";
 import { type Fault, FAULTS } from "./faults.js";
+import { KEY_SITUATIONS, KeyService } from "./key-service.js";
 import { type LeanNode, note } from "./node.js";
 import { forceTransfer, rebalance, replaceMember } from "./operator.js";
 import { SECOND_US } from "./outages.js";
@@ -28,10 +29,14 @@ export const LEAN_SITUATIONS = [
   "read from a cache",
   "session left an ill node after a forced transfer",
   "sessions handed over at a graceful stop",
+  ...KEY_SITUATIONS,
 ];
 
 /** The course of one seed: faults that come and go, faults that last, and a cluster that has to be as good as new. */
 class LeanRun {
+  /** Half of the seeds have file servers on resume keys. */
+  private keys: KeyService | null = null;
+
   constructor(
     private readonly world: LeanWorld,
     private readonly clients: Clients,
@@ -51,13 +56,18 @@ class LeanRun {
     if (this.onlyAppends) return this.oneRound();
     if (world.sim.seeds.stream("delegations").chance(0.3))
       await this.finish("start", "the holder of a delegation still connects", clients.addDelegation());
+    const ofKeys = world.sim.seeds.stream("keys");
+    this.keys = ofKeys.chance(0.5) ? new KeyService(world, ofKeys) : null;
+    this.keys?.start();
     const replaced = prng.chance(0.2) ? replaceMember(world, prng) : Promise.resolve();
     world.follow(replaced);
     await this.passingFaults(ROUNDS);
     await this.finish("liveness", "a member is still being replaced", replaced);
     await this.lastingFaults();
+    if (this.keys) await world.within(BOUND_US, "progress under faults", this.keys.progress());
     world.outages.endAll();
     await this.calm();
+    this.keys?.check();
     await this.stopOne();
     for (const file of clients.files) file.check();
   }
@@ -91,6 +101,7 @@ class LeanRun {
       }
       await world.pause(prng.exponential(0.7 * SECOND_US));
       rebalance(world, clients.sessionIds);
+      this.keys?.disturb();
       await world.pause(prng.exponential(0.1 * SECOND_US));
     }
   }
