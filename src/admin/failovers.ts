@@ -1,8 +1,13 @@
 import type { Decoded } from "../wire/decoded.js";
-import { num } from "../wire/format.js";
+import { fineDuration, num } from "../wire/format.js";
 import type { v1 } from "../wire/index.js";
 
 export type FailoverRow = ReturnType<typeof failoverRow>;
+
+/** The cluster does not see a key's client, so it measures no pause when an owner hands keys over. */
+export function pauseText({ keys, pauseMs }: FailoverRow): string {
+  return keys > 0 && pauseMs === 0 ? "-" : fineDuration(pauseMs);
+}
 
 /** A record as `holdfast failovers` and the console show it; keys are those of the JSON. */
 export function failoverRow(record: Decoded<v1.IFailoverRecord>) {

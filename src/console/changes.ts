@@ -1,3 +1,4 @@
+import type { Decoded } from "../wire/decoded.js";
 import type { v1 } from "../wire/index.js";
 import { userOf } from "../admin/records.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
@@ -49,6 +50,8 @@ const CHANGES: Record<Change["kind"], Kind> = {
     async plan(context, { target }) {
       const made = await askAny(context, "PlanTransfer", drainOf(target));
       const items = made.items;
+      const { nodes } = await askAny(context, "ListNodes", { id: target });
+      if (nodes[0]?.foreign) return serverDrain(target, made);
       const to = [...new Set(items.map((item) => item.to))].filter((name) => name !== "").sort();
       return {
         title: `Drain ${target}?`,
@@ -131,6 +134,23 @@ const CHANGES: Record<Change["kind"], Kind> = {
     },
   },
 };
+
+function serverDrain(server: string, { items, blockers, hash }: Decoded<v1.ITransferPlan>): Plan {
+  const keys = items[0]?.keys ?? 0;
+  return {
+    title: `Drain ${server}?`,
+    facts: [
+      [
+        "Moves",
+        keys === 0 ? "no resume keys" : `${count(keys, "resume key")}, to the other servers of its group`,
+      ],
+      ["Afterwards", `${server} sends new clients to its peers until you uncordon it`],
+    ],
+    blockers,
+    button: keys === 0 ? `Drain ${server}` : `Move ${count(keys, "key")}`,
+    hash,
+  };
+}
 
 function kindOf({ kind }: Change): Change["kind"] {
   if (Object.hasOwn(CHANGES, kind)) return kind;

@@ -12,6 +12,7 @@ import { headlineOf } from "./headline.js";
 import { HOUR_MS, LANE_KINDS, lanes } from "./lanes.js";
 import { moveView } from "./moves.js";
 import type { NodeView, Picture, WaitView } from "./picture.js";
+import { serverViews } from "./servers.js";
 import { shareViews } from "./shares.js";
 
 const MOVES_SHOWN = 8;
@@ -90,6 +91,7 @@ export class Collector {
       domains: rows.flatMap(({ node, domain }) => (domain === null ? [] : [{ node, ...domain }])),
       waits,
       moves,
+      servers: serverViews(listed),
       lanes: lanes(
         nodes.map(({ name, state, leads, upMs }) => ({ name, up: state !== "down", leads, upMs })),
         this.events,

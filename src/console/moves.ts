@@ -1,6 +1,6 @@
 import type { Decoded } from "../wire/decoded.js";
 import type { v1 } from "../wire/index.js";
-import { type FailoverRow, failoverRow } from "../admin/failovers.js";
+import { type FailoverRow, failoverRow, pauseText } from "../admin/failovers.js";
 import { count, fineDuration } from "../wire/format.js";
 import { list } from "./headline.js";
 import type { MoveView, Phase } from "./picture.js";
@@ -9,7 +9,6 @@ import type { MoveView, Phase } from "./picture.js";
 const WHAT: Record<string, string> = {
   failover: "failed",
   drain: "was drained",
-  transfer: "transferred sessions",
 };
 
 /** The cause of a node that took its leave: the record is of the same kind as that of one that died. */
@@ -17,21 +16,21 @@ const LEFT = "orderly stop";
 
 /** A record of a takeover or of a planned move, for people. */
 export function moveView(record: Decoded<v1.IFailoverRecord>): MoveView {
-  const sessions = record.sessions;
+  const [moved, noun] = record.keys > 0 ? [record.keys, "resume key"] : [record.sessions, "session"];
   const row = failoverRow(record);
   const [they, their] = row.formerOwners.length > 1 ? ["They", "Their"] : ["It", "Its"];
   const what = record.cause === LEFT ? "was stopped" : WHAT[record.kind];
   return {
     id: String(record.id),
     atMs: Date.parse(record.wallTime) || 0,
-    what: `${list(row.formerOwners)} ${what ?? "transferred sessions"}`,
+    what: `${list(row.formerOwners)} ${what ?? `transferred ${noun}s`}`,
     where:
-      sessions === 0
+      moved === 0
         ? `${they} had no sessions.`
-        : `${their} ${count(sessions, "session")} moved to ${list(record.to)}.`,
+        : `${their} ${count(moved, noun)} moved to ${list(record.to)}.`,
     cause: [record.cause, record.reason].filter(Boolean).join(": "),
     pauseMs: row.pauseMs,
-    pause: fineDuration(row.pauseMs),
+    pause: pauseText(row),
     phases: phasesOf(row),
   };
 }

@@ -16,6 +16,7 @@ export interface Picture {
   readonly domains: readonly DomainView[];
   readonly waits: readonly WaitView[];
   readonly moves: readonly MoveView[];
+  readonly servers: readonly ServerView[];
   readonly lanes: readonly Lane[];
   /** False: nothing can be changed. */
   readonly quorum: boolean;
@@ -40,6 +41,16 @@ export interface NodeView {
   readonly problem: string;
   /** Where it serves a console itself; empty when it does not. */
   readonly console: string;
+}
+
+/** A foreign file server. */
+export interface ServerView {
+  readonly name: string;
+  readonly group: string;
+  readonly address: string;
+  readonly state: NodeView["state"];
+  /** How many resume keys it owns. */
+  readonly keys: number;
 }
 
 /** A share, and the addresses of a node that serves it; an address is empty where that protocol is off. */

@@ -44,6 +44,7 @@ const SCRIPTS = [
   "open",
   "shares",
   "share-form",
+  "servers",
   "share-lists",
   "share-directory",
   "mount-commands",

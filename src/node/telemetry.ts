@@ -5,6 +5,7 @@ import { v1 } from "../wire/index.js";
 import { servesFiles } from "../wire/serves-files.js";
 import type { PromMeter } from "../runtime/index.js";
 import { FAILOVER_METRICS_HELP, failoverGauges } from "./failover-metrics.js";
+import { KEY_METRICS_HELP, keyGauges } from "./key-metrics.js";
 import { type NodeView, nodeState } from "./node-state.js";
 import { faultGauges } from "./partial-faults.js";
 import { spaceGauges } from "./shares/share-space.js";
@@ -89,7 +90,7 @@ const COUNTERS = [
 
 /** Gives a meter the help texts of a node's metrics; before anything is measured with it. */
 export function describeMetrics(meter: PromMeter): void {
-  for (const [name, help] of Object.entries({ ...HELP, ...FAILOVER_METRICS_HELP }))
+  for (const [name, help] of Object.entries({ ...HELP, ...KEY_METRICS_HELP, ...FAILOVER_METRICS_HELP }))
     meter.describe(name, help);
   for (const name of COUNTERS) meter.count(name, 0);
 }
@@ -156,6 +157,7 @@ export function metricsText(
       meter.total(`process_cpu_seconds${suffix}`, (cpu.user + cpu.system) / 1e6);
     }
     setSpaceGauges(view.measuredSpace());
+    keyGauges(meter, replica.state);
     failoverGauges(meter, replica.state.failovers());
     faultGauges(meter, replica, config.name);
     return meter.text();

@@ -6,7 +6,7 @@ import { askAny } from "../../src/admin/ask.js";
 import type { FailoverRow } from "../../src/admin/failovers.js";
 import { makeContext } from "../../src/cli/context.js";
 import { consoleOnLoopback, type LoopbackConsole } from "../../src/cli/commands/console.js";
-import { connect, type Session } from "../../src/client/index.js";
+import { connect, connectKeys, type Session } from "../../src/client/index.js";
 import { fineDuration } from "../../src/wire/format.js";
 import { TestCluster, until } from "./cluster.js";
 import { SLOW_BYTES_A_SECOND, UNLIMITED, untilUploading, uploadSpeed } from "./uploads.js";
@@ -67,7 +67,7 @@ describe("the console", function () {
     assert.equal((await post({ "x-holdfast-console": "1" })).status, 200);
   });
 
-  it("works in a browser: names stay text, a node is drained by keyboard, an upload goes on when its node dies", async function () {
+  it("works in a browser: names stay text, a node is drained by keyboard and a key server by mouse, an upload goes on when its node dies", async function () {
     const playwright = await import("playwright-core").catch(() => null);
     if (playwright === null || !existsSync(CHROMIUM)) {
       process.stdout.write(`\nSKIPPED: the console was not tried in a browser: there is no ${CHROMIUM}\n`);
@@ -111,6 +111,33 @@ describe("the console", function () {
       await row.getByRole("button", { name: "Uncordon" }).click();
       await page.getByRole("button", { name: `Uncordon ${drained}` }).click();
       await row.getByRole("button", { name: "Drain" }).waitFor();
+
+      const servers = [NAME, "peer"].map((name) =>
+        connectKeys({
+          nodes: endpoints,
+          server: name,
+          group: "mail",
+          leaseMs: 30_000,
+          onRecall: () => undefined,
+        }),
+      );
+      try {
+        await Promise.all([servers[0]?.claim("key", Buffer.of()), servers[1]?.register()]);
+        await page
+          .locator("tbody tr", { hasText: "<img src=x" })
+          .getByRole("button", { name: "Drain" })
+          .click();
+        await page.getByRole("button", { name: "Move 1 key" }).click();
+        await page.getByText("Its 1 resume key moved to peer.").waitFor();
+        await page
+          .locator("tbody tr", { hasText: "peer" })
+          .getByRole("cell", { name: "1", exact: true })
+          .waitFor();
+      } finally {
+        for (const keys of servers) await keys.leave();
+      }
+      for (const name of ["peer", NAME])
+        await askAny({ endpoints, timeoutMs: WITHIN_MS }, "RemoveServer", { name, dropKeys: true });
 
       const large = join(cluster.folder, "large.bin");
       const content = Buffer.alloc(UPLOAD_BYTES, "holdfast");

@@ -1,5 +1,5 @@
 import { askAny } from "../../admin/ask.js";
-import { type FailoverRow, failoverRow } from "../../admin/failovers.js";
+import { type FailoverRow, failoverRow, pauseText } from "../../admin/failovers.js";
 import { usageError, type CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { count, duration, fineDuration, localTime } from "../../wire/format.js";
@@ -45,7 +45,7 @@ const FAILOVER_COLUMNS: readonly Column<FailoverRow>[] = [
       show: (row) => fineDuration(row[key]),
     }),
   ),
-  { title: "PAUSE", right: true, show: (row) => fineDuration(row.pauseMs) },
+  { title: "PAUSE", right: true, show: pauseText },
   { title: "CLIENT PAUSE", right: true, wide: true, show: (row) => figure(row.clientGapMs, fineDuration) },
   { title: "SESSIONS", right: true, show: (row) => row.sessions },
   { title: "HANDLES", right: true, wide: true, show: (row) => row.handles },

@@ -1,6 +1,7 @@
 import type { Lane, MoveView, NodeView, Picture, WaitView } from "../picture.js";
 import { el, keep, pathText, svg, table } from "./dom.js";
 import { changeButton } from "./question.js";
+import { serversSection } from "./servers.js";
 import { clock, howLong, visible } from "./words.js";
 
 /** How the cluster is, who waits for whom, and what the last hour brought. */
@@ -12,6 +13,7 @@ export function clusterPage(): { readonly root: HTMLElement; show(picture: Pictu
   const nodes = el("tbody");
   const waits = el("div", { class: "card" });
   const waiting = el("section", { hidden: true }, el("h2", {}, "Blocked clients"), waits);
+  const servers = serversSection();
   const lanes = el("div");
   const moves = el("div");
   const hour = el(
@@ -26,6 +28,7 @@ export function clusterPage(): { readonly root: HTMLElement; show(picture: Pictu
     el("div", { "aria-live": "polite" }, headline, lead, warned),
     el("h2", {}, "Nodes"),
     table(["Node", "Sessions", "Open files", "fsync p99", "Lag", "Uptime", ""], 3, nodes),
+    servers.root,
     waiting,
     hour,
   );
@@ -45,6 +48,7 @@ export function clusterPage(): { readonly root: HTMLElement; show(picture: Pictu
         (node) => nodeRow(node, quorum, forbidden),
         [quorum, forbidden],
       );
+      servers.show(picture);
       waiting.hidden = picture.waits.length === 0;
       keep(
         waits,
@@ -147,8 +151,8 @@ function moveRow(move: MoveView): Element {
     el(
       "div",
       {},
-      el("b", {}, `${move.what}.`),
-      ` ${move.where}`,
+      el("b", {}, `${visible(move.what)}.`),
+      ` ${visible(move.where)}`,
       el("span", { class: "under" }, visible(move.cause)),
     ),
     bar,
