@@ -5,7 +5,8 @@
  *   node kv-file-server.js NAME INCARNATION PORT FOLDER COORDINATOR,COORDINATOR,...
  *   POST /add?client=c&request=7&name=hits&by=5   ->   {"value":5}
  *
- * What makes it safe: one resume key a client; intent, effect, stored answer, outcome, in this order; no write without lease.
+ * What makes it safe: one resume key a client; intent, effect, stored answer, outcome, in this order; no write without lease;
+ * a sequence number in each command on a key, which its retries keep.
  */
 import { open, readFile, rename } from "node:fs/promises";
 import { createServer } from "node:http";
@@ -22,16 +23,21 @@ type KeyRecord = { key: string; epoch: number; state: Buffer };
 type Result = { key?: KeyRecord; effect?: { effect: Effect }; effects?: Effect[] };
 type Done = (error: Error | null, result: Result) => void;
 type Call = (request: object, options: { deadline: number }, done: Done) => void;
-type Response = { sequence: number; granted: boolean; error: { code: number } | null };
-interface Beats {
-  write(beat: object): void;
-  on(event: string, run: (response: Response) => void): void;
+type Beat = { sequence: number; granted: boolean; majority: boolean; error: { code: number } | null };
+interface Stream<Message> {
+  write(message: object): void;
+  on(event: string, run: (message: Message) => void): void;
 }
 
 const definition = loadSync("holdfast/v1/coordinator.proto", { includeDirs: ["proto"], longs: Number });
 const { holdfast } = loadPackageDefinition(definition) as unknown as { holdfast: { v1: GrpcObject } };
 const Coordinator = holdfast.v1["Coordinator"] as unknown as new (address: string, with_: object) => Client;
 const clients = coordinators.map((address) => new Coordinator(address, credentials.createInsecure()));
+
+let commands = 0;
+/** A command on a key. The cluster rejects a copy of it that comes after a later one. */
+const command = (method: string, request: object) =>
+  call(method, { ...me, ...request, sequence: ++commands });
 
 /** One call, at whichever coordinator answers; a rejection has its code, anything else is asked again elsewhere. */
 async function call(method: string, request: object): Promise<Result> {
@@ -58,30 +64,36 @@ const LEASE_LOST = 24;
 /** "Try again later" of sysexits.h. */
 const EXIT_LEASE_LOST = 75;
 let leaseUntil = 0;
-const sentAt = new Map<number, { at: number; grants: number }>();
-const streams: (Beats | undefined)[] = [];
-function openBeats(client: Client, i: number): void {
-  const beats = (client as unknown as { heartbeat(): Beats }).heartbeat();
-  beats.on("error", () => {
-    streams[i] = undefined;
-    setTimeout(() => openBeats(client, i), 200);
-  });
-  beats.on("data", ({ sequence, granted, error }) => {
-    const sent = sentAt.get(sequence);
-    // Rejected for good, and no lease is left: this incarnation will never serve again. Whoever starts it starts the next.
-    if (error?.code === LEASE_LOST && performance.now() >= leaseUntil) process.exit(EXIT_LEASE_LOST);
-    if (!granted || sent === undefined) return;
-    if (++sent.grants > coordinators.length / 2)
-      leaseUntil = Math.max(leaseUntil, sent.at + LEASE_MS - MARGIN_MS);
-  });
-  streams[i] = beats;
+const sentAt = new Map<number, number>();
+const streams = new Set<{ write(beat: object): void }>();
+
+/** Keeps a stream to each address open. Any one of them is enough. */
+function keepOpen<Message>(method: string, request: object, take: (message: Message) => void): void {
+  const open = (client: Client) => {
+    const stream = (client as unknown as Record<string, (request?: object) => Stream<Message>>)[method]!(
+      request,
+    );
+    if (method === "heartbeat") streams.add(stream);
+    stream.on("data", take);
+    stream.on("error", () => {
+      streams.delete(stream);
+      setTimeout(() => open(client), 200);
+    });
+  };
+  clients.forEach(open);
 }
-let sequence = 0;
+function takeBeat({ sequence, granted, majority, error }: Beat): void {
+  // This incarnation will never serve again. Its supervisor starts the next.
+  if (majority && error?.code === LEASE_LOST) process.exit(EXIT_LEASE_LOST);
+  if (majority && granted)
+    leaseUntil = Math.max(leaseUntil, (sentAt.get(sequence) ?? -Infinity) + LEASE_MS - MARGIN_MS);
+}
+let beats = 0;
 function sendBeats(): void {
-  sentAt.set(++sequence, { at: performance.now(), grants: 0 });
-  sentAt.delete(sequence - 20);
-  for (const beats of streams)
-    beats?.write({ node, incarnation: me.nodeIncarnation, sequence, leaseMs: LEASE_MS });
+  sentAt.set(++beats, performance.now());
+  sentAt.delete(beats - 20);
+  const beat = { node, incarnation: me.nodeIncarnation, sequence: beats, leaseMs: LEASE_MS, forward: true };
+  for (const stream of streams) stream.write(beat);
 }
 function mustHoldLease(): void {
   if (performance.now() >= leaseUntil)
@@ -90,10 +102,10 @@ function mustHoldLease(): void {
 
 /** Takes a client's key if nobody alive has it, and finishes first what a dead owner had begun under it. */
 async function own(key: string): Promise<KeyRecord> {
-  const { key: record } = await call("claimKey", { key, ...me, state: Buffer.from("{}") });
+  const { key: record } = await command("claimKey", { key, state: Buffer.from("{}") });
   const { effects } = await call("query", { key });
   for (const effect of effects ?? []) await perform(record!, effect);
-  return (await call("claimKey", { key, ...me })).key!;
+  return (await command("claimKey", { key })).key!;
 }
 
 /** The effect itself, fit to be done twice: the intent says what the file shall hold, not how to change it. */
@@ -107,8 +119,8 @@ async function perform(record: KeyRecord, effect: Effect): Promise<number> {
   mustHoldLease();
   await rename(join(directory, `${plan.file}.new`), join(directory, plan.file));
   const state = Buffer.from(JSON.stringify({ request: plan.request, value: plan.value }));
-  await call("storeKey", { key: record.key, ...me, epoch: record.epoch, state });
-  await call("finishEffect", { ...me, effectId: effect.id });
+  await command("storeKey", { key: record.key, epoch: record.epoch, state });
+  await command("finishEffect", { effectId: effect.id });
   mustHoldLease();
   return plan.value;
 }
@@ -123,21 +135,27 @@ async function add(client: string, request: string, name: string, by: number): P
   const description = Buffer.from(JSON.stringify({ request, file, value: before + by }));
   mustHoldLease();
   const fence = { ...me, epoch: record.epoch };
-  const begun = await call("beginEffect", { fence, effect: { kind: "EFFECT_FOREIGN", key, description } });
+  const begun = await command("beginEffect", { fence, effect: { kind: "EFFECT_FOREIGN", key, description } });
   return perform(record, begun.effect!.effect);
 }
 
-await call("registerNode", {
-  node: { name: node, incarnation: me.nodeIncarnation, foreign: true, grpcAddress: `127.0.0.1:${port}` },
-});
-clients.forEach(openBeats);
+/** One thing at a time: the order of a client's calls is the order of its file, and a key moves only between two requests. */
+let turn = Promise.resolve<unknown>(null);
+function handOver({ events }: { events?: { key: KeyRecord }[] }): void {
+  // If this fails, the cluster asks again.
+  for (const { key } of events ?? [])
+    turn = turn.then(() => command("handOverKey", { key: key.key, epoch: key.epoch })).catch(() => null);
+}
+
+const self = { name: node, incarnation: me.nodeIncarnation, grpcAddress: `127.0.0.1:${port}` };
+await call("registerNode", { node: { ...self, foreign: true, leaseMs: LEASE_MS, handsOverKeys: true } });
+keepOpen("heartbeat", {}, takeBeat);
+keepOpen("watch", { node, kinds: ["key-recalled"] }, handOver);
 setInterval(sendBeats, LEASE_MS / 5);
 while (performance.now() >= leaseUntil) await new Promise((resolve) => setTimeout(resolve, 20));
-let turn = Promise.resolve<unknown>(null);
 createServer((request, response) => {
   const query = new URL(request.url ?? "", "http://localhost").searchParams;
   const word = (name: string) => (/^[\w-]{1,64}$/.exec(query.get(name) ?? "") ?? [""])[0];
-  // One at a time: the order of a client's calls is the order of its file.
   turn = turn
     .then(() => add(word("client"), word("request"), word("name"), Number(query.get("by"))))
     .then(

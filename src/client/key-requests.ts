@@ -47,7 +47,7 @@ function decode(key: string, bytes: Uint8Array | null | undefined): Stored {
   }
 }
 
-/** Rules 2 to 6 of docs/coding/file-servers.md. The caller runs one method at a time for each key. */
+/** Rules 2, 4 and 5 of docs/coding/resume-keys.md. The caller runs one method at a time for each key. */
 export class KeyRequests {
   constructor(
     private readonly commands: KeyCommands,

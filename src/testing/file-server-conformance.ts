@@ -31,11 +31,17 @@ export interface FileServerUnderTest {
   start(name: string, incarnation: number, stopAt: StopPoint | null): Promise<RunningServer>;
   /** The counter as it stands on the shared storage. */
   stored(): Promise<number>;
+  /** Sends the cluster a copy of every command that the instances have sent so far, as `CommandRecorder.resend` does. */
+  resendCommands?(): Promise<void>;
+  /** `holdfast transfer --node FROM --to TO`, with the names that `start` got. True if that has succeeded. */
+  transfer?(from: string, to: string): Promise<boolean>;
 }
 
 /** One known way to get it wrong. Each runs on storage and names of its own. */
 export interface FileServerCase {
   readonly name: string;
+  /** The case checks nothing of a subject without this method. */
+  readonly needs?: "resendCommands" | "transfer";
   readonly run: (subject: FileServerUnderTest) => Promise<void>;
 }
 
@@ -130,7 +136,7 @@ async function overtakenAt(
   return { stopped, heir, done, late };
 }
 
-/** The known ways to get a file server wrong, as cases (docs/coding/file-servers.md). */
+/** The known ways to get a file server wrong, as cases (docs/coding/resume-keys.md). */
 export const fileServerConformance: readonly FileServerCase[] = [
   {
     name: "a repeat gets the first answer and changes nothing",
@@ -206,6 +212,47 @@ export const fileServerConformance: readonly FileServerCase[] = [
       assert.equal(await paused.add(done + 1, RESPONSE_TIMEOUT_MS), null, "the paused owner serves on");
       assert.equal(await subject.stored(), done, "the paused owner's write landed after the takeover");
       assert.equal(await untilAdded(heir, done + 1), done + 1);
+    },
+  },
+  {
+    name: "late copies of its commands change nothing",
+    needs: "resendCommands",
+    async run(subject) {
+      if (subject.resendCommands === undefined) return;
+      const server = await subject.start("a", 1, null);
+      for (const request of [1, 2, 3]) assert.equal(await untilAdded(server, request), request);
+      await subject.resendCommands();
+      assert.equal(await untilAdded(server, 3), 3, "the repeat after the late copies");
+      assert.equal(await untilAdded(server, 4), 4, "the next request");
+      assert.equal(await subject.stored(), 4);
+    },
+  },
+  {
+    name: "a planned transfer under load loses no request and doubles none",
+    needs: "transfer",
+    async run(subject) {
+      if (subject.transfer === undefined) return;
+      const servers = { a: await subject.start("a", 1, null), b: await subject.start("b", 1, null) };
+      let done = await untilAdded(servers.a, 1);
+      for (const [from, to] of [
+        ["a", "b"],
+        ["b", "a"],
+      ] as const) {
+        const transfer = { isOver: false };
+        const moved = subject.transfer(from, to).finally(() => (transfer.isOver = true));
+        while (!transfer.isOver) {
+          const value = await servers[from].add(done + 1, RESPONSE_TIMEOUT_MS);
+          if (value !== null) assert.equal(value, ++done, "a request during the transfer");
+        }
+        assert.ok(await moved, `the transfer from ${from} to ${to} has failed`);
+        assert.equal(
+          await servers[from].add(done + 1, RESPONSE_TIMEOUT_MS),
+          null,
+          "the former owner serves on",
+        );
+        assert.equal(await untilAdded(servers[to], done + 1), ++done, "the first request at the new owner");
+      }
+      assert.equal(await subject.stored(), done);
     },
   },
 ];

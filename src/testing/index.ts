@@ -4,6 +4,7 @@
  */
 export * from "./checkers/index.js";
 export * from "./cluster-world/index.js";
+export { CommandRecorder } from "./command-recorder.js";
 export * from "./core-world/index.js";
 export {
   fileServerConformance,

@@ -3,6 +3,7 @@ import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import {
+  CommandRecorder,
   fileServerConformance,
   type FileServerUnderTest,
   type RunningServer,
@@ -11,8 +12,16 @@ import {
 import { freePorts, TestCluster, until } from "./cluster.js";
 import { Supervised } from "./supervised.js";
 
-const compiled = fileURLToPath(new URL("../../examples/kv-file-server.js", import.meta.url));
-const original = readFileSync(compiled, "utf8");
+const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
+
+type Edit = readonly [from: string, to: string];
+
+/** A file server as the kit runs it. */
+interface Example {
+  readonly source: string;
+  readonly stops: Record<StopPoint, readonly Edit[]>;
+  args(name: string, incarnation: number, port: number, directory: string, endpoints: string): string[];
+}
 
 /** An edit of the compiled example; the text must be there, or the test would test nothing. */
 function edited(source: string, from: string, to: string): string {
@@ -29,14 +38,50 @@ const STOP = `if (globalThis.answers) {
       process.exit = () => undefined;
       process.kill(process.pid, "SIGSTOP");
     }`;
-const RESPONSES: readonly (readonly [string, string])[] = [
+const RESPONSES: readonly Edit[] = [
   ["const record = await own(key);", "globalThis.answers = false;\n    const record = await own(key);"],
   ["return perform(record, begun", "globalThis.answers = true;\n    return perform(record, begun"],
 ];
-/** Just before the first look at the lease, and just after the effect. */
-const STOPS: Record<StopPoint, readonly [string, string]> = {
-  announced: ["mustHoldLease();\n    const file =", `${STOP}\n    mustHoldLease();\n    const file =`],
-  performed: ["const state = Buffer.from(", `${STOP}\n    const state = Buffer.from(`],
+
+/** It stops just before its first look at the lease, or just after the effect. */
+const WITH_PROTOS: Example = {
+  source: readFileSync(join(ROOT, "dist/examples/kv-file-server.js"), "utf8"),
+  stops: {
+    announced: [
+      ["mustHoldLease();\n    const file =", `${STOP}\n    mustHoldLease();\n    const file =`],
+      ...RESPONSES,
+    ],
+    performed: [["const state = Buffer.from(", `${STOP}\n    const state = Buffer.from(`], ...RESPONSES],
+  },
+  args: (name, incarnation, port, directory, endpoints) => [
+    name,
+    String(incarnation),
+    String(port),
+    directory,
+    endpoints,
+  ],
+};
+
+/** Its own request's write stops it, and not one that resolves an effect. */
+const inEffect = (body: string): Edit[] => [
+  ["effect: write", `effect: async (intent, context) => { globalThis.answers ??= true; ${body} }`],
+];
+
+const WITH_LIBRARY: Example = {
+  source: edited(
+    readFileSync(join(ROOT, "examples/counter-server.mjs"), "utf8"),
+    'process.env["HOLDFAST_ENDPOINTS"]',
+    "process.argv[5]",
+  )
+    .replace("holdfast/client", join(ROOT, "dist/src/bundle/client.js"))
+    // The kit's cases wait for many leases, and share one cluster.
+    .replace("leaseMs: 3_000", "leaseMs: 1_000")
+    .replace('group: "counters"', "group: directory"),
+  stops: {
+    announced: inEffect(`${STOP} return write(intent, context);`),
+    performed: inEffect(`const response = await write(intent, context); ${STOP} return response;`),
+  },
+  args: (name, _incarnation, port, directory, endpoints) => [name, String(port), directory, endpoints],
 };
 
 /** The example with one thing wrong each, and the case that must notice. */
@@ -61,28 +106,42 @@ const BROKEN: readonly { what: string; from: string; to: string; noticedBy: RegE
   },
   {
     what: "passes over the refusal of an epoch that is over",
-    from: `await call("storeKey", { key: record.key, ...me, epoch: record.epoch, state });
-    await call("finishEffect", { ...me, effectId: effect.id });
+    from: `await command("storeKey", { key: record.key, epoch: record.epoch, state });
+    await command("finishEffect", { effectId: effect.id });
     mustHoldLease();`,
-    to: `await call("storeKey", { key: record.key, ...me, epoch: record.epoch, state }).catch(() => null);
-    await call("finishEffect", { ...me, effectId: effect.id }).catch(() => null);`,
+    to: `await command("storeKey", { key: record.key, epoch: record.epoch, state }).catch(() => null);
+    await command("finishEffect", { effectId: effect.id }).catch(() => null);`,
     noticedBy: /epoch is over/,
+  },
+  {
+    what: "leaves its sequence numbers out",
+    from: "sequence: ++commands",
+    to: "sequence: 0",
+    noticedBy: /late copies/,
+  },
+  {
+    what: "does not say that it hands keys over",
+    from: "handsOverKeys: true",
+    to: "handsOverKeys: false",
+    noticedBy: /planned transfer/,
   },
 ];
 
 /** The example, or an edited copy of it beside the original, as a subject of the kit. */
 class Subject implements FileServerUnderTest {
   readonly #cluster: TestCluster;
-  readonly #source: string;
+  readonly #example: Example;
+  readonly #recorder: CommandRecorder | null;
   readonly #directory: string;
   readonly #tag: string;
   readonly #servers: Supervised[] = [];
   readonly #copies: string;
   #starts = 0;
 
-  constructor(cluster: TestCluster, tag: string, source: string) {
+  constructor(cluster: TestCluster, tag: string, example: Example, recorder: CommandRecorder | null) {
     this.#cluster = cluster;
-    this.#source = source;
+    this.#example = example;
+    this.#recorder = recorder;
     this.#tag = tag;
     this.#directory = join(cluster.folder, tag);
     mkdirSync(this.#directory);
@@ -96,14 +155,17 @@ class Subject implements FileServerUnderTest {
   }
 
   async start(name: string, incarnation: number, stopAt: StopPoint | null): Promise<RunningServer> {
-    const edits = stopAt === null ? [] : [STOPS[stopAt], ...RESPONSES];
-    const source = edits.reduce((text, edit) => edited(text, ...edit), this.#source);
+    const edits = stopAt === null ? [] : this.#example.stops[stopAt];
+    const source = edits.reduce((text, edit) => edited(text, ...edit), this.#example.source);
     const file = join(this.#copies, `server-${this.#starts++}.mjs`);
     writeFileSync(file, source);
     const [port] = (await freePorts(1)) as [number];
     const me = `${this.#tag}-${name}`;
-    const where = [String(port), this.#directory, this.#cluster.endpoints];
-    const server = new Supervised(incarnation, (actual) => [file, me, String(actual), ...where]);
+    const endpoints = this.#recorder?.address ?? this.#cluster.endpoints;
+    const server = new Supervised(incarnation, (actual) => [
+      file,
+      ...this.#example.args(me, actual, port, this.#directory, endpoints),
+    ]);
     this.#servers.push(server);
     await server.ready();
     return new Instance(server, port, this.#tag);
@@ -113,7 +175,24 @@ class Subject implements FileServerUnderTest {
     return Promise.resolve(Number(readFileSync(join(this.#directory, `${this.#tag}.hits`), "utf8")));
   }
 
+  async resendCommands(): Promise<void> {
+    const copies = (await this.#recorder?.resend()) ?? 0;
+    if (copies < 6) throw new Error(`only ${copies} commands were recorded`);
+  }
+
+  async transfer(from: string, to: string): Promise<boolean> {
+    const { code } = await this.#cluster.cli(
+      "transfer",
+      "--node",
+      `${this.#tag}-${from}`,
+      "--to",
+      `${this.#tag}-${to}`,
+    );
+    return code === 0;
+  }
+
   async close(): Promise<void> {
+    this.#recorder?.close();
     for (const server of this.#servers) await server.kill();
   }
 }
@@ -167,10 +246,12 @@ describe("the kit for file servers that are not ours", function () {
   after(() => cluster?.destroy());
 
   // A stall that costs a server its lease where it was to stop leaves nothing to be found out.
-  const run = async (source: string, name: RegExp): Promise<void> => {
+  const run = async (example: Example, name: RegExp): Promise<void> => {
     const found = fileServerConformance.find((each) => name.test(each.name));
     assert.ok(found, `the kit has no case like ${name}`);
-    const subject = new Subject(cluster, `kit${number++}`, source);
+    const [first = ""] = cluster.endpoints.split(",");
+    const recorder = found.needs === "resendCommands" ? await CommandRecorder.start(first) : null;
+    const subject = new Subject(cluster, `kit${number++}`, example, recorder);
     try {
       await found.run(subject);
     } finally {
@@ -178,16 +259,23 @@ describe("the kit for file servers that are not ours", function () {
     }
   };
 
-  describe("finds nothing wrong with the worked example", () => {
-    for (const { name } of fileServerConformance)
-      it(name, () => cluster.undisturbed(() => run(original, new RegExp(`^${name}$`))));
-  });
+  for (const [uses, example] of [
+    ["the .proto files", WITH_PROTOS],
+    ["the library", WITH_LIBRARY],
+  ] as const)
+    describe(`finds nothing wrong with the example that uses ${uses}`, () => {
+      for (const { name } of fileServerConformance)
+        it(name, () => cluster.undisturbed(() => run(example, new RegExp(`^${name}$`))));
+    });
 
   describe("finds it out when the example", () => {
     for (const { what, from, to, noticedBy } of BROKEN)
       it(what, () =>
         cluster.undisturbed(() =>
-          assert.rejects(run(edited(original, from, to), noticedBy), assert.AssertionError),
+          assert.rejects(
+            run({ ...WITH_PROTOS, source: edited(WITH_PROTOS.source, from, to) }, noticedBy),
+            assert.AssertionError,
+          ),
         ),
       );
   });

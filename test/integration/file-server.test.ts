@@ -6,9 +6,10 @@ import { freePorts, TestCluster, until } from "./cluster.js";
 import { Supervised } from "./supervised.js";
 
 const source = fileURLToPath(new URL("../../../examples/kv-file-server.ts", import.meta.url));
+const withLibrary = fileURLToPath(new URL("../../../examples/counter-server.mjs", import.meta.url));
 const script = fileURLToPath(new URL("../../examples/kv-file-server.js", import.meta.url));
 
-/** The worked example of docs/coding/file-servers.md, run as it is described there: two servers on one directory, one is killed. */
+/** The worked example of docs/coding/resume-keys.md: two servers on one directory, one is killed. */
 describe("a file server that is not ours", function () {
   this.timeout(300_000);
   let cluster: TestCluster;
@@ -33,8 +34,9 @@ describe("a file server that is not ours", function () {
   };
 
   it("is short enough to be read", () => {
-    const lines = readFileSync(source, "utf8").trimEnd().split("\n").length;
-    assert(lines <= 150, `${lines} lines`);
+    const lines = (file: string) => readFileSync(file, "utf8").trimEnd().split("\n").length;
+    assert(lines(source) <= 175, `${lines(source)} lines`);
+    assert(lines(withLibrary) <= 50, `${lines(withLibrary)} lines`);
   });
 
   it("adds each request once, though its servers and the leader die meanwhile", async () => {

@@ -3,10 +3,12 @@ import { spawn, spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 import { EXIT } from "../../src/cli/exit-codes.js";
 import { quoted } from "../../src/wire/shell.js";
 import { sambaConfig } from "../protocols/smb/samba.js";
 import { bin, ended, until } from "./cluster.js";
+import { followKeyGuide } from "./key-guide.js";
 import { startUp, type Up } from "./up.js";
 
 const README = readFileSync(new URL("../../../README.md", import.meta.url), "utf8");
@@ -60,6 +62,14 @@ describe("the first steps after holdfast up", function () {
       [true, true, true],
     );
   });
+
+  it("the README's resume key survives a forced transfer and a kill", () =>
+    followKeyGuide(README, {
+      directory,
+      endpoints: /export HOLDFAST_ENDPOINTS=(\S+)/.exec(up.said)?.[1] ?? assert.fail(up.said),
+      examples: fileURLToPath(new URL("../../../examples", import.meta.url)),
+      holdfast: `${quoted(process.execPath)} ${quoted(bin)}`,
+    }));
 
   it("the README's lock survives a forced transfer and a kill", async () => {
     const [lock = "", handles = "", transfer = "", kill = "", handlesAgain = ""] =

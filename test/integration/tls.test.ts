@@ -7,11 +7,20 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { Client, credentials, Metadata, type ServiceError } from "@grpc/grpc-js";
 import { demoPassword, USERS_FILE } from "../../src/cli/demo-user.js";
+import { clientSecurity } from "../../src/client/grpc-network.js";
 import { FORWARDED, ON_BEHALF_OF } from "../../src/protocols/grpc/forward.js";
 import { fromServiceError } from "../../src/wire/grpc-errors.js";
 import type { v1 } from "../../src/wire/index.js";
 import { services } from "../../src/wire/services.js";
-import { connect, connectKeys, ErrorCode, HoldfastError } from "../../src/client/index.js";
+import {
+  connect,
+  connectKeys,
+  ErrorCode,
+  GrpcClientNetwork,
+  HoldfastError,
+  processRuntime,
+  type ResumeKeys,
+} from "../../src/client/index.js";
 import { type CertificateFiles, TestAuthority } from "./certificates.js";
 import { freePorts, run, TestCluster, until } from "./cluster.js";
 
@@ -99,7 +108,7 @@ describe("a cluster with TLS", function () {
     for (const node of cluster.nodes) {
       const { ca, cert, key } = authority.issue(node.name, "DNS:localhost");
       const plain = readFileSync(node.config, "utf8").replaceAll("127.0.0.1", "localhost");
-      const tls = `tls: { ca: ${ca}, cert: ${cert}, key: ${key}, operators: [ops, root] }\n`;
+      const tls = `tls: { ca: ${ca}, cert: ${cert}, key: ${key}, operators: [ops, root], keyGroups: { mail: [mail-a, mail-b] } }\n`;
       writeFileSync(node.config, plain + tls + (node.name === "n1" ? settings : ""));
     }
     cluster.startAll();
@@ -107,6 +116,72 @@ describe("a cluster with TLS", function () {
   });
 
   after(() => cluster?.destroy());
+
+  it("keeps the resume keys of a private group from every other certificate but an operator's", async () => {
+    const nodes = byName(cluster.endpoints).split(",");
+    const opened: ResumeKeys[] = [];
+    const server = (name: string, group: string) => {
+      const tls = pem(name === "alice" ? alice : authority.issue(name));
+      opened.push(
+        connectKeys({ nodes, tls, server: name, group, leaseMs: 10_000, onRecall: () => undefined }),
+      );
+      return opened.at(-1) as ResumeKeys;
+    };
+    const cli = async (files: CertificateFiles, ...args: string[]) => {
+      const { stdout, stderr } = await run(["--endpoints", nodes.join(), ...flags(files), ...args]);
+      return stdout + stderr;
+    };
+    const denied = (error: HoldfastError) => error.code === ErrorCode.PERMISSION_DENIED;
+    const network = new GrpcClientNetwork(processRuntime().clock, clientSecurity(pem(alice)));
+    const watched: string[] = [];
+    try {
+      let frames = 0;
+      const onMessage = ({ events }: v1.IWatchResponse) => {
+        frames++;
+        watched.push(
+          ...(events ?? []).map(
+            (event) => `${event.text} ${event.effect?.key} ${event.operation?.items?.[0]?.key}`,
+          ),
+        );
+      };
+      network.openWatch(nodes[0] ?? "", {}, { onMessage, onClosed() {} });
+      await until("the watch stands", 60_000, () => frames > 0);
+      const [owner, peer, stranger] = [
+        server("mail-a", "mail"),
+        server("mail-b", "mail"),
+        server("web", "web"),
+      ];
+      await Promise.all([owner.claim("secret-name", Buffer.from("secret-state")), peer.register()]);
+      assert.match(await cli(operator, "transfer", "--key", "secret-name"), /is done/);
+      const { epoch, state } = (await owner.get("secret-name")) ?? {};
+      assert.equal(Buffer.from(state ?? []).toString(), "secret-state");
+      await assert.rejects(stranger.get("secret-name"), denied);
+      await assert.rejects(stranger.claim("secret-name", Buffer.of(), { expectEpoch: epoch ?? 0 }), denied);
+      await assert.rejects(server("intruder", "mail").register(), denied);
+      await assert.rejects(server("mail-a", "web").register(), denied);
+      await stranger.claim("public-name", Buffer.of());
+      await until("the watch has the last event", 60_000, () =>
+        watched.some((text) => text.includes("public-name")),
+      );
+      assert.deepEqual(
+        watched.filter((text) => text.includes("secret")),
+        [],
+      );
+      assert.match(await cli(operator, "keys", "--show-state"), /secret-state/);
+      assert.match(await cli(alice, "keys", "--show-state"), /public-name/);
+      for (const args of [["keys", "--show-state"], ["events"], ["ops", "list", "-o", "json"]])
+        assert.doesNotMatch(await cli(alice, ...args), /secret/);
+      for (const args of [
+        ["explain", "key", "secret-name"],
+        ["transfer", "--key", "secret-name", "--dry-run"],
+      ])
+        assert.match(await cli(alice, ...args), /PERMISSION_DENIED/);
+      for (const keys of [owner, peer, stranger]) await keys.leave();
+    } finally {
+      network.close();
+      for (const keys of opened) keys.close();
+    }
+  });
 
   it("serves the command line and the library with a certificate, through the death of an owner", async () => {
     await until("all are well", 60_000, async () => {

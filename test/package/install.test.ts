@@ -12,6 +12,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
+import { followKeyGuide } from "../integration/key-guide.js";
 import { itInSoak } from "../soak.js";
 import { freeBasePort, freshClone, needRegistry, newDirectory, root, runIn, succeed, Up } from "./npm.js";
 import { firstProgram } from "./first-program.js";
@@ -90,7 +91,7 @@ describe("an installation in an empty project", function () {
     await succeed(project, process.execPath, join(root, "node_modules/typescript/bin/tsc"), "-p", ".");
   }
 
-  /** Three nodes, a file that comes back, and a second start of the same. */
+  /** Three nodes, a file that comes back, the guide to resume keys, and a second start of the same. */
   async function serve(project: string): Promise<void> {
     const port = await freeBasePort();
     const command = join(project, "node_modules", ".bin", "holdfast");
@@ -101,6 +102,13 @@ describe("an installation in an empty project", function () {
       const npx = ["--no-install", "holdfast", ...nodes];
       await succeed(project, "npx", ...npx, "files", "put", "first.ts", "demo:/first.ts");
       assert.equal(await succeed(project, "npx", ...npx, "files", "cat", "demo:/first.ts"), firstProgram());
+      const installed = join(project, "node_modules", "holdfast");
+      await followKeyGuide(readFileSync(join(installed, "docs/coding/file-servers.md"), "utf8"), {
+        directory: project,
+        endpoints: nodes[1] ?? "",
+        examples: join(installed, "examples"),
+        holdfast: command,
+      });
       const second = await runIn(project, command, "up", "--base-port", String(port));
       assert.equal(second.code, 69);
       assert.match(second.stderr, /^this cluster is already running \(n1, n2, n3\).* Next: .*\n$/);

@@ -2,6 +2,7 @@ import { HoldfastError } from "../../wire/errors.js";
 import { makeContext, type CliContext } from "../context.js";
 import { Claims } from "../demo/claims.js";
 import { DemoCluster } from "../demo/cluster.js";
+import { playKeyStory } from "../demo/key-story.js";
 import { playStory, type Pause } from "../demo/story.js";
 import { EXIT } from "../exit-codes.js";
 import { duration } from "../../wire/format.js";
@@ -19,6 +20,7 @@ export async function demo(context: CliContext): Promise<number> {
     let pauses: Pause[] = [];
     try {
       pauses = await playStory(cluster, claims);
+      await playKeyStory(cluster.endpoints, claims);
     } catch (thrown) {
       const error = HoldfastError.from(thrown);
       claims.check("the demonstration runs to its end", false, `${error.codeName}: ${error.message}`);

@@ -38,7 +38,7 @@ export function addLists(program: Command): void {
     async () => (await import("../commands/nodes.js")).nodes,
   );
   addCommand(nodes, "remove <server>", {
-    does: "Forget a file server of your own that is gone for good",
+    does: "Remove a file server of your own that is gone for good",
     examples: ["holdfast nodes remove kv-a"],
     globals: "cluster+output",
   })
