@@ -233,6 +233,11 @@ export class NodeCore {
     return supports(this.options.cluster(), feature);
   }
 
+  /** The fencing token of a lock that this result grants. */
+  tokenOf({ revision }: v1.ICommandResult): number {
+    return (revision ?? 0) + this.options.cluster().tokenOffset;
+  }
+
   /** False only if the share is known to have continuous availability switched off. */
   isContinuouslyAvailable(share: string): boolean {
     const { shares } = this.options.cluster();

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { readFileSync, renameSync } from "node:fs";
 import { join } from "node:path";
-import { connect, type Handle, type Session } from "../../src/client/index.js";
+import { connect, connectKeys, type Handle, type Session } from "../../src/client/index.js";
 import { TestCluster, until } from "./cluster.js";
 import { fileLoad } from "./file-load.js";
 
@@ -46,31 +46,46 @@ describe("the worst days of a cluster", function () {
     );
   });
 
-  it("all data folders are lost: a snapshot on one host brings the cluster back, and clients go on with their locks", async () => {
+  it("all data folders are lost: a snapshot on one host brings the cluster back, twice, and clients go on with their locks", async () => {
     const file = join(cluster.folder, "snapshot");
     const saved = await cluster.cli("snapshot", "save", file);
     assert.equal(saved.code, 0, saved.stderr);
     assert.match((await cluster.cli("snapshot", "status", file)).stdout, /is valid/);
     await appended("1");
-    for (const { name } of cluster.nodes) {
-      await cluster.kill(name);
-      renameSync(db(name), `${db(name)}.lost`);
-    }
     const { config } = cluster.node("n1");
-    assert.match(
-      (await cluster.cli("snapshot", "restore", file, "--config", config)).stderr,
-      /confirmation is required.*--yes/,
-    );
-    const restored = await cluster.cli("snapshot", "restore", file, "--config", config, "--yes");
-    assert.match(restored.stdout, /1 session, 1 handle, 1 lock, 0 keys/, restored.stderr);
-    cluster.startAll();
-    await appended("2");
-    const other = await session.open("demo:/other", { disposition: "open-if", deadlineMs: WITHIN_MS });
-    assert.ok((await other.lock({ offset: 0, length: 1 })).token > token);
+    let epoch = 0;
+    // The second restore of the same snapshot loses the tokens that the first one has issued.
+    for (const time of ["first", "second"]) {
+      for (const { name } of cluster.nodes) {
+        await cluster.kill(name);
+        renameSync(db(name), `${db(name)}.${time}`);
+      }
+      assert.match(
+        (await cluster.cli("snapshot", "restore", file, "--config", config)).stderr,
+        /confirmation is required.*--yes/,
+      );
+      const restored = await cluster.cli("snapshot", "restore", file, "--config", config, "--yes");
+      assert.match(restored.stdout, /1 session, 1 handle, 1 lock, 0 keys/, restored.stderr);
+      cluster.startAll();
+      if (time === "second") await appended("2");
+      const other = await session.open(`demo:/${time}`, { disposition: "open-if", deadlineMs: WITHIN_MS });
+      // The first history is the longer one.
+      for (let locks = time === "first" ? 50 : 1; locks > 0; locks--) {
+        const grant = await other.lock({ offset: locks, length: 1 });
+        assert.ok(grant.token > token, `${grant.token} follows ${token}`);
+        token = grant.token;
+      }
+      const keys = connectKeys({ nodes: cluster.endpoints.split(","), server: time, leaseMs: 10_000 });
+      const key = await keys.claim("k", Buffer.of());
+      await keys.leave();
+      assert.ok((key.epoch ?? 0) > epoch, `epoch ${key.epoch} follows ${epoch}`);
+      epoch = key.epoch ?? 0;
+      if (time === "first") await other.close();
+    }
     const locks = await cluster.items<{ file: string; client: string }>("locks");
     assert.deepEqual(locks.map(({ file, client }) => `${file} ${client}`).sort(), [
       "demo:/held holdfast-client",
-      "demo:/other holdfast-client",
+      "demo:/second holdfast-client",
     ]);
   });
 

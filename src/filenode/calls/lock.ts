@@ -32,7 +32,7 @@ export function lockCall(core: NodeCore, call: Call, request: v1.ILockRequest): 
     };
     const result = await executeToEnd(core, call, { lock });
     await handle.openFile.settled();
-    return { lock: { held: result.lock?.held ?? [], revision: result.revision ?? 0 } };
+    return { lock: { held: result.lock?.held ?? [], revision: core.tokenOf(result) } };
   });
 }
 
@@ -48,7 +48,7 @@ export function posixLockCall(core: NodeCore, call: Call, request: v1.IPosixLock
     const { channelSequence } = call;
     const result = await executeToEnd(core, call, { lock: { ...lock, owner, elements, channelSequence } });
     await handle.openFile.settled();
-    return { lock: { revision: result.revision ?? 0 } };
+    return { lock: { revision: core.tokenOf(result) } };
   });
 }
 

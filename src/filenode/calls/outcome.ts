@@ -32,7 +32,7 @@ export async function resolveCall(core: NodeCore, call: Call, request: v1.IResol
   const result = v1.CommandResult.decode(slot.result);
   await grantHolds(core, call.session, result);
   core.admitReply(call.session);
-  return { resolve: { known: true, response: responseOf(result) } };
+  return { resolve: { known: true, response: responseOf(core, result) } };
 }
 
 /** Waits for the I/O at this node that the grant's own response waits for (lock.ts, open.ts). */
@@ -106,7 +106,7 @@ export async function lastChangeOf(
 }
 
 /** A stored result in the form in which the client would have got it. */
-function responseOf(result: v1.ICommandResult): v1.IFileResponse {
+function responseOf(core: NodeCore, result: v1.ICommandResult): v1.IFileResponse {
   if (result.error) return { error: result.error };
   if (result.open?.handle) {
     const open = openReply(result.open.handle, result.open, null);
@@ -114,7 +114,7 @@ function responseOf(result: v1.ICommandResult): v1.IFileResponse {
     if (open.openSequence) open.info = { fileId: result.open.handle.fileId ?? "" };
     return { open };
   }
-  if (result.lock) return { lock: { held: result.lock.held ?? [], revision: result.revision ?? 0 } };
+  if (result.lock) return { lock: { held: result.lock.held ?? [], revision: core.tokenOf(result) } };
   if (result.close) return { close: closeReply(result.close) };
   const effect = result.effect;
   if (effect?.outcome && effect.outcome.length > 0) return v1.FileResponse.decode(effect.outcome);
