@@ -134,6 +134,7 @@ export const COMMANDS: Rows = {
   lockPrepared: "member",
   cancelPending: "member",
   ackLease: "member",
+  noteRecalls: "member",
   breakLeases: "member",
   setBlob: "member",
   requestDelegation: "member",
@@ -328,6 +329,7 @@ export const OPEN_FIELDS: Readonly<Record<Exclude<keyof v1.IOpenRequest, `$${str
   handleId: "reader",
   openOwner: "reader",
   nfsDelegationId: "reader",
+  claimedDelegation: "reader",
   // A WebDAV lock is a blob on a handle that may write.
   blob: "reader",
   // These act only where the open creates, overwrites or writes.

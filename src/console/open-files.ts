@@ -180,8 +180,9 @@ function shareModeText(mode: Decoded<v1.IShareMode> | null | undefined): string 
   return (["read", "write", "delete"] as const).filter((right) => mode?.[right]).join(", ") || "exclusive";
 }
 
-function leaseLevel({ state, oplock, breaking }: Decoded<v1.ILeaseRecord>): string {
+function leaseLevel({ state, oplock, breaking, nfsDelegation }: Decoded<v1.ILeaseRecord>): string {
   if (state === 0) return "";
+  if (nfsDelegation) return `NFS delegation${breaking ? ", recalled" : ""}`;
   return `${leaseText(state)}${oplock ? " oplock" : ""}${breaking ? ", breaking" : ""}`;
 }
 

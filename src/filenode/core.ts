@@ -24,6 +24,8 @@ import { OpenFiles } from "./files/open-file.js";
 import { filenodeLimits } from "./options.js";
 import { PageCache } from "./files/page-cache.js";
 import { SessionWaits } from "./sessions/session-waits.js";
+import { NfsRecalls } from "./sessions/nfs-recalls.js";
+import type { NfsDelegation } from "../wire/lease-state.js";
 import { Pauses } from "./sessions/pauses.js";
 import { RejectedOpens } from "./files/rejected-opens.js";
 import { PendingCalls } from "./sessions/pending-calls.js";
@@ -39,6 +41,8 @@ export interface FileNodeOptions {
   readonly coordinator: CoordinatorClient;
   readonly lockAgainst: LockCheck;
   readonly isUntouched: TouchCheck;
+  /** By this node's copy of the state. Absent: no NFS client is served. */
+  readonly nfsDelegationsOf?: (sessionId: number) => Iterable<NfsDelegation>;
   readonly cluster: ClusterView;
   readonly lease: NodeLease;
   /** The shares that this node reaches, by name. */
@@ -100,6 +104,7 @@ export class NodeCore {
   readonly changes: ShareChanges;
   readonly changeAttributes: ChangeAttributes;
   readonly delegations = new Delegations(this);
+  readonly nfsRecalls = new NfsRecalls(this);
   readonly staging = new Staging(this);
   readonly pageCache = new PageCache(this);
   private readonly directoryIndexes = new Map<string, DirectoryIndex>();

@@ -56,7 +56,10 @@ const ON: Partial<Record<EventKind, OnEvent>> = {
   [EventKind.sessionClosed]: sessionEnded,
   [EventKind.sessionExpired]: sessionEnded,
   [EventKind.sessionReplaced]: sessionEnded,
-  [EventKind.handleOpened]: leaseGranted,
+  [EventKind.handleOpened]: (core, event) => {
+    leaseGranted(core, event);
+    core.nfsRecalls.watch(core.sessions.get(event.sessionId ?? 0));
+  },
   [EventKind.handleResumed]: (core, event) => {
     // After a reclaim under a delegation: the former owner was told of a rename meanwhile.
     handleRenamed(core, event);

@@ -13,6 +13,7 @@ import { endEffect, endUnfinished } from "./effects/runs.js";
 import { onEvent } from "./events.js";
 import { prepare, questionOf } from "./files/file-events.js";
 import { endCalls, type NextOwner, prepareLeaving, sendAway } from "./sessions/leaving.js";
+import { handleClosing } from "./sessions/endings.js";
 import { dropSession } from "./sessions/load-session.js";
 import type { OwnedSession } from "./sessions/sessions.js";
 import { resyncSession } from "./sessions/missed-events.js";
@@ -42,6 +43,7 @@ export class FileNodeImpl implements FileNode {
 
   constructor(options: FileNodeOptions) {
     this.core = new NodeCore(options);
+    this.core.nfsRecalls.revoke = (closing) => void handleClosing(this.core, closing);
   }
 
   /**
@@ -68,6 +70,7 @@ export class FileNodeImpl implements FileNode {
         core.changes.lost();
         core.pageCache.forget();
         core.caseIndex.forget();
+        for (const session of core.sessions.values()) core.nfsRecalls.watch(session);
         void this.loadUntilDone();
       },
     });

@@ -11,6 +11,7 @@ import { webdav } from "./dav.js";
 import type { ProtocolParts } from "./protocol-listener.js";
 import { networkInterfacesAt } from "./network-interfaces.js";
 import { virtualIpsIn } from "./virtual-ips/virtual-ips.js";
+import { nfsWarnings } from "./schema/nfs.js";
 import { nfsWiring, smbWiring } from "./wiring.js";
 
 /** The ways in that this node's configuration asks for. */
@@ -46,12 +47,13 @@ function smb({
 
 function nfs({ config, runtime, replica, fileNode, listenerAt }: ProtocolParts): readonly Protocol[] {
   if (config.nfs === undefined) return [];
+  for (const warning of nfsWarnings(config.nfs)) runtime.log.warn({}, warning);
   const parts: NfsParts = {
     ...nfsWiring({ name: config.name, runtime, replica }, fileNode),
     shares: () => config.shares.map(({ name }) => name),
     furtherAddresses: virtualIpsIn(config).slice(1),
     stateMs: config.options.nfsStateMs,
-    delegations: config.nfs.delegations ?? (config.audit === undefined ? "read" : "none"),
+    delegates: config.nfs.delegations ? config.nfs.delegations !== "none" : config.audit === undefined,
   };
   return [nfsProtocol(parts, listenerAt(config.nfs.listen, "NFS"))];
 }

@@ -95,6 +95,7 @@ export function fileNodeWiring({ name, runtime, replica, coordinator }: Coordina
     delegateAfter: DELEGATE_AFTER,
     lockAgainst: (io) => replica.state.lockAgainst(io),
     isUntouched: (handle, revision) => replica.state.isUntouched(handle, revision),
+    nfsDelegationsOf: (sessionId) => replica.state.nfsDelegationsOf(sessionId),
     cluster: () => replica.state.cluster(),
   } satisfies Partial<FileNodeOptions>;
 }
@@ -116,7 +117,7 @@ export function smbWiring({ name, runtime, replica }: Member, node: FileNode) {
 export function nfsWiring(
   { name, runtime, replica }: Member,
   node: FileNode,
-): Omit<NfsParts, "shares" | "stateMs" | "delegations"> {
+): Omit<NfsParts, "shares" | "stateMs" | "delegates"> {
   return {
     runtime,
     node,

@@ -17,7 +17,7 @@ import { downgradeHandle } from "./commands/downgrades.js";
 import { beginEffect, finishEffect } from "./commands/effects.js";
 import { handOverKey, moveKeys, recallKeys } from "./commands/key-transfers.js";
 import { claimKey, expireKey, releaseKey, storeKey } from "./commands/keys.js";
-import { ackLease, breakLeasesCommand, expireBreak } from "./commands/leases.js";
+import { ackLease, breakLeasesCommand, expireBreak, noteRecalls } from "./commands/leases.js";
 import { cancelPending, lock, lockPrepared } from "./commands/locks.js";
 import { reinstateNodeLease, revokeNodeLease } from "./commands/node-leases.js";
 import { nodeDown, pauseTakeovers, registerNode, removeNode, scheduleNode } from "./commands/nodes.js";
@@ -82,6 +82,7 @@ const HANDLERS: Handlers = {
   lock,
   cancelPending,
   ackLease,
+  noteRecalls,
   expireBreak,
   breakLeases: breakLeasesCommand,
   beginEffect,

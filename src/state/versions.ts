@@ -163,6 +163,8 @@ const FEATURES = {
   silentClients: 13,
   /** A file remembers its greatest fencing token. */
   fileTokens: 13,
+  /** NFS delegations are for reading, and belong to a file. Their holder's open for writing recalls them, and a recall is timed. */
+  nfsRecalls: 13,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -12,7 +12,7 @@ import type { HeldLock } from "./rules/lock-conflict.js";
 import { parentKeyOf } from "./steps/changes.js";
 import { isListingCached } from "./steps/early.js";
 import { type FileIo, lockAgainst, preparingOn } from "./steps/file-locks.js";
-import { nfsDelegationsOf } from "./steps/nfs-delegations.js";
+import { isNfsRecalling, nfsDelegationOf, nfsDelegationsOf } from "./steps/nfs-delegations.js";
 import { placeNumber, sessionCandidates } from "./steps/placement.js";
 import { testLock } from "./steps/posix-locks.js";
 import { posixResult } from "./steps/posix-opens.js";
@@ -268,6 +268,15 @@ export class View {
 
   lease(clientGuid: Uint8Array, key: Uint8Array): LeaseRecord | undefined {
     return this.store.leases.get(idOf(clientGuid), idOf(key))?.toRecord();
+  }
+
+  nfsDelegation(handleId: Uint8Array): NfsDelegation | undefined {
+    return nfsDelegationOf(this.store, this.store.handles.byId.get(idOf(handleId)));
+  }
+
+  /** True while a session has a read delegation of the file that is recalled. */
+  isNfsRecalling(sessionId: number, share: string, fileId: string): boolean {
+    return isNfsRecalling(this.store, sessionId, share, fileId);
   }
 
   nfsDelegationsOf(sessionId: number): Iterable<NfsDelegation> {

@@ -23,12 +23,18 @@ export function leaseText(state: number): string {
   );
 }
 
-/** An NFS delegation, as the state shows it to the NFS server. */
+/** An NFS delegation, as the state shows it. */
 export interface NfsDelegation {
   readonly handleId: Uint8Array;
   readonly share: string;
+  readonly path: string;
   readonly fileId: string;
+  /** Only release 0.4.0 grants these. */
+  readonly isForWriting: boolean;
+  /** A call has met it. */
   readonly isRecalled: boolean;
+  /** See `LeaseRecord.recallWaitedMs`. */
+  readonly waitedMs: number;
   /** At the last entry that was applied. */
   readonly ageMs: number;
 }

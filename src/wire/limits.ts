@@ -199,6 +199,8 @@ export const limits = {
   nfsReopenMs: 20_000,
   /** NFS: a delegation is recalled at this age, so that a change made directly on the storage shows. */
   nfsDelegationMs: 45_000,
+  /** NFS: a read delegation is revoked this long after its recall. */
+  nfsRecallMs: 15_000,
   /** NFS: a node does not delegate a file for this long after a conflict. */
   nfsContendedMs: 30_000,
   /** NFS: how long a request waits for the return of a delegation, before it gets NFS4ERR_DELAY. */

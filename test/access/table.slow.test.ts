@@ -306,6 +306,7 @@ describe("each row of the authorization table", function () {
       unrecorded: () => [true],
       openOwner: () => [randomBytes(8)],
       nfsDelegationId: () => [randomBytes(8)],
+      claimedDelegation: () => [randomBytes(16)],
       posix: () => [{ mode: 0o777, uid: 0 }],
     };
 

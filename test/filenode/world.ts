@@ -6,6 +6,7 @@ import { access } from "../../src/wire/access.js";
 import { createFileNode, type FileNodeImpl } from "../../src/filenode/file-node.js";
 import type { Runtime } from "../../src/runtime/api.js";
 import { nullMeter } from "../../src/runtime/null.js";
+import { memoryLog } from "../../src/testing/memory-runtime.js";
 import { createStateMachine, NEWEST_LEVEL } from "../../src/state/index.js";
 import { LateMember } from "./late-member.js";
 import { LocalCoordinator, type LocalJournal } from "./local-coordinator.js";
@@ -76,6 +77,7 @@ export interface TestNode {
 
 /** Several file nodes over one share and one state, in one thread. */
 export class World {
+  readonly nodeLog = memoryLog();
   readonly time = new TestTime();
   readonly share = new MemoryShare(() => 1_700_000_000_000);
   readonly coordinator: LocalCoordinator;
@@ -146,9 +148,10 @@ export class World {
     const member = late ?? this.coordinator;
     const node = createFileNode({
       node: name,
-      runtime: { ...this.time.runtime(this.seed++), clock: this.clockOf(name) },
+      runtime: { ...this.time.runtime(this.seed++), log: this.nodeLog, clock: this.clockOf(name) },
       coordinator: options.coordinator ?? member.client(),
       lockAgainst: (io) => member.state.lockAgainst(io),
+      nfsDelegationsOf: (sessionId) => member.state.nfsDelegationsOf(sessionId),
       isUntouched: (handle, revision) => member.state.isUntouched(handle, revision),
       cluster: () => member.state.cluster(),
       lease,

@@ -162,6 +162,8 @@ export function keyMachine(): StateMachine & { readonly applied: number } {
     keysOf: () => keys.values(),
     leases: () => [],
     nfsDelegationsOf: () => [],
+    isNfsRecalling: () => false,
+    nfsDelegation: () => undefined,
     lease: () => undefined,
     effects: () => [],
     effectsOfSession: () => [],

@@ -1,4 +1,5 @@
 import { EventKind, type HandleRecord, type LeaseRecord, type SessionRecord } from "../../state/index.js";
+import { limits } from "../../wire/limits.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { isOfSession, sessionChain } from "./chain.js";
@@ -131,6 +132,12 @@ function pending(world: ExplainWorld, handle: HandleRecord, list: string): Handl
   const holder = lease.handles[0];
   const held = holder === undefined ? undefined : world.state.handle(holder);
   const client = world.state.session(num(held?.sessionId))?.clientName || "(unnamed)";
+  if (lease.nfsDelegation)
+    return {
+      text: `its open waits for ${waitsFor}. It continues when client ${client} has returned that, or when it is revoked, ${span(limits.nfsRecallMs)} after its recall.`,
+      next: list,
+      steps,
+    };
   const left = lease.breakDeadlineMs - world.nowMs;
   const within =
     lease.breakDeadlineMs === 0

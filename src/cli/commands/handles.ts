@@ -17,7 +17,7 @@ const HANDLE_COLUMNS: readonly Column<HandleRow>[] = [
   { title: "HANDLE", show: (row) => row.handle.slice(0, 12) },
   { title: "OWNER", show: (row) => row.owner },
   { title: "EPOCH", right: true, wide: true, show: (row) => row.epoch },
-  { title: "STATE", show: (row) => row.state },
+  { title: "STATE", show: stateCell },
   { title: "USER", long: true, show: (row) => row.user },
   { title: "ADDRESS", show: (row) => row.address },
   { title: "LOCKS", right: true, show: (row) => row.locks },
@@ -110,6 +110,11 @@ function handleState(
   if (session === undefined) return "orphaned";
   const ofSession = sessionState(session);
   return ofSession === "connected" ? "open" : ofSession;
+}
+
+/** A client may have an NFS delegation without having the file open. */
+function stateCell({ state, lease }: HandleRow): string {
+  return lease.includes("NFS delegation") ? "delegation" : state;
 }
 
 function leaseCell(lease: Decoded<v1.ILeaseRecord>): string {

@@ -148,6 +148,9 @@ export async function executeToEnd(
   command: v1.ICommand,
   take: Take = () => {},
 ): Promise<v1.ICommandResult> {
+  // It has waited for the storage until its client gave it up.
+  if (call.cancelled && !call.mayBeCommitted && (command.beginEffect || command.openHandle))
+    throw new HoldfastError(ErrorCode.CANCELLED, "cancelled by the client");
   for (;;) {
     const parked: { end?: Promise<v1.ICommandResult | null> } = {};
     const result = await executeOnce(core, call, command, (response) => {

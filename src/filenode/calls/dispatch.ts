@@ -19,6 +19,7 @@ import { discountHiddenNames, locateCall, mknodCall, symlinkCall } from "./posix
 import { checkFileOfHandle, handleStateCall, setClientRecordCall } from "./posix-state.js";
 import { targetOf } from "./target.js";
 import { removeTreeCall } from "./remove-tree.js";
+import { claimCall } from "./claim.js";
 import { closeCall, syncForClose } from "./close.js";
 import { openCall } from "./open.js";
 import { reconnectCall } from "./reconnect.js";
@@ -36,9 +37,11 @@ export async function dispatch(core: NodeCore, call: Call, request: v1.IFileRequ
   if (!request.closeSession) rejectWhileEnding(call.session);
   call.session.running.begin();
   call.counted.push(call.session.running);
+  core.nfsRecalls.began(call);
   try {
     return await (call.session.record.posix ? runPosix : run)(core, call, authorize(core, call, request));
   } finally {
+    core.nfsRecalls.ended(call);
     closeDirectories(call);
     call.session.running.end();
   }
@@ -63,6 +66,7 @@ function run(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Repl
   if (unlogged !== null) return unlogged;
   if (request.write) return writeCall(core, call, request.write);
   if (request.read) return readCall(core, call, request.read);
+  if (request.open?.claimedDelegation?.length && call.authSys) return claimCall(core, call, request.open);
   if (request.open?.inPassing) return openUnlogged(core, call, request.open);
   if (request.open) return openCall(core, call, request.open);
   if (request.close) return closeCall(core, call, request.close);

@@ -24,6 +24,7 @@ import { checkGuid } from "./attach.js";
 import { isForAttributes, openForAttributes } from "./attribute-handle.js";
 import { blockAllWrites, withWriteBarrier } from "./barrier.js";
 import { type Call, needFeature, needPosix, type Reply, executeToEnd } from "./call.js";
+import { keepForClaims } from "./claim.js";
 import { closeCall } from "./close.js";
 import { overtaken } from "./effect.js";
 import { openReply, statAgain, statGranted } from "./open-reply.js";
@@ -181,6 +182,7 @@ async function complete(core: NodeCore, attempt: Attempt, result: v1.ICommandRes
   // The library's replay of a close would get the stored response, which is made before the commit.
   if (handle && stat && !stat.link && request.unrecorded)
     handle.told = { stat, revision, atMs: core.options.runtime.clock.monotonicMs() };
+  if (handle && open.nfsDelegation) await keepForClaims(core, handle, request.nfsDelegationId);
   const reply = openReply(record, open, stat);
   reply.mode = (request.mode ?? 0) & OpenMode.all;
   if (file.permissions !== null) reply.maximalAccess = file.rights;

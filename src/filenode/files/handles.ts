@@ -66,7 +66,7 @@ export function mayWrite({ grantedAccess }: v1.IHandleRecord): boolean {
 function retireDescriptor(handle: OpenHandle): void {
   const { file } = handle;
   handle.file = null;
-  void handle.running.drained().then(() => file?.then((old) => old.close()).catch(() => {}));
+  void handle.running.drained().then(() => closeUnlessShared(file));
 }
 
 /** The handle from a command's result; throws FILE_CLOSED if it has been closed since. */
@@ -119,8 +119,7 @@ function closeDescriptor(core: NodeCore, handle: OpenHandle): void {
   handle.file = null;
   core.descriptors.delete(handle);
   // The response is sent first.
-  if (file !== null)
-    core.options.runtime.scheduler.soon(() => void file.then((open) => open.close()).catch(() => {}));
+  if (file !== null) core.options.runtime.scheduler.soon(() => closeUnlessShared(file));
 }
 
 /** The handle's descriptor, opened at first need. */
@@ -151,6 +150,26 @@ export function keepDescriptor(core: NodeCore, handle: OpenHandle, file: VfsFile
   void holdDescriptor(core, handle, () => Promise.resolve(syncingName(handle, file)));
 }
 
+/** The open file behind each `OpenHandle.file`, and the number of handles that use it. */
+const sharedFiles = new WeakMap<Promise<VfsFile>, { readonly opened: Promise<VfsFile>; users: number }>();
+
+/** Lets a new handle read through the descriptor of another, which reaches the file even if that has lost its name. */
+export function shareDescriptor(core: NodeCore, from: OpenHandle, to: OpenHandle): void {
+  const shared = from.file && sharedFiles.get(from.file);
+  if (!shared || to.file !== null || to.closed || mayWrite(to.record)) return;
+  shared.users += 1;
+  core.descriptors.add(to);
+  sharedFiles.set(
+    holdDescriptor(core, to, () => shared.opened),
+    shared,
+  );
+}
+
+function closeUnlessShared(file: Promise<VfsFile> | null): void {
+  const shared = file && sharedFiles.get(file);
+  if (shared && --shared.users === 0) void file.then((open) => open.close()).catch(() => {});
+}
+
 /** A call that hits a stale descriptor is told to retry, and then finds the file reopened. */
 function holdDescriptor(
   core: NodeCore,
@@ -164,8 +183,9 @@ function holdDescriptor(
       new HoldfastError(ErrorCode.FILE_NOT_AVAILABLE, `${handle.path}: its descriptor is stale`),
     );
   };
-  const file: Promise<VfsFile> = open(onStale).then((opened) =>
-    interceptFile(opened, async (kind, run) => {
+  const opened = open(onStale);
+  const file: Promise<VfsFile> = opened.then((inner) =>
+    interceptFile(inner, async (kind, run) => {
       try {
         return await (kind === "sync" ? handle.unsynced.cover(run) : run());
       } catch (error) {
@@ -178,6 +198,7 @@ function holdDescriptor(
     }),
   );
   handle.file = file;
+  sharedFiles.set(file, { opened, users: 1 });
   file.catch(() => {
     if (handle.file === file) handle.file = null;
   });

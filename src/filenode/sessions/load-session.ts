@@ -27,6 +27,7 @@ export function loadSession(core: NodeCore, record: v1.ISessionRecord): OwnedSes
   if (present !== undefined) dropSession(core, present);
   const session = new OwnedSession(record, core.node, core.options.lease.incarnation);
   core.sessions.set(id, session);
+  core.nfsRecalls.watch(session);
   if (record.previousOwner && !record.connected) core.pauses.arrived(id, session.epoch);
   if (inherited(core, record)) {
     session.ready = untilTakenOver(core, session);

@@ -11,7 +11,7 @@ export const nfsSchema = z.strictObject({
     .enum(["none", "read", "all"])
     .optional()
     .describe(
-      "The NFS delegations that clients get. Default: `read`, or `none` with an `audit` log, which would miss local opens.",
+      "The NFS delegations that clients get. `all` means `read`, and gives a warning. Default: `read`, or `none` with an `audit` log, which would miss local opens.",
     ),
 });
 
@@ -50,3 +50,9 @@ export const exportsSchema = z
   .max(limits.nfsExportsMax, `at most ${limits.nfsExportsMax} entries: name networks in place of hosts`);
 
 export type NfsExports = z.infer<typeof exportsSchema>;
+
+export function nfsWarnings(nfs: z.infer<typeof nfsSchema> | undefined): string[] {
+  return nfs?.delegations === "all"
+    ? ["nfs.delegations: all means read, since write delegations can lose data: set it to read"]
+    : [];
+}

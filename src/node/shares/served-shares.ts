@@ -160,9 +160,13 @@ export class ServedShares {
   }
 }
 
-/** Whether a handle is open on a share, or a file system operation is in flight there. */
-export function isInUse(state: Replica["state"], share: string): boolean {
-  const [below] = state.handlesBelow(share, "");
-  const [atRoot] = state.handlesOfFile(share, "");
-  return (below ?? atRoot) !== undefined || [...state.effects()].some((effect) => effect.share === share);
+/** Whether a handle that `counts` is open on a share, or a file system operation is in flight there. */
+export function isInUse(
+  state: Replica["state"],
+  share: string,
+  counts: (handle: v1.IHandleRecord) => boolean = () => true,
+): boolean {
+  for (const handles of [state.handlesBelow(share, ""), state.handlesOfFile(share, "")])
+    for (const handle of handles) if (counts(handle)) return true;
+  return [...state.effects()].some((effect) => effect.share === share);
 }

@@ -220,7 +220,9 @@ class SharesAdmin {
   }
 
   private checkUnused(name: string): void {
-    if (isInUse(this.parts.replica.state, name))
+    const { state } = this.parts.replica;
+    // An NFS client keeps delegations of files that it has closed. They end with the share.
+    if (isInUse(state, name, ({ id }) => !id || state.nfsDelegation(id) === undefined))
       throw notNow(
         `share ${name} has open files`,
         `holdfast shares set ${quoted(name)} --users none --writers none closes them and locks clients out`,

@@ -28,13 +28,13 @@ export class Account {
     principal: string,
     /** The session is not served here any more. */
     private readonly onLost: (reason: string) => void,
-    onRecall: () => void,
+    onRecall: (handleId: Uint8Array) => void,
   ) {
     this.sessionId = fileSessionIdOf(parts.clusterUid(), clientId, principal);
     this.origin = { address, ingress: { address, encrypted: false } };
     const peer = { principal, ...this.origin, protocol: "nfs", resumesById: true };
     this.channel = parts.node.connect(peer, ({ notice }) => {
-      if (notice?.leaseBreak) onRecall();
+      if (notice?.leaseBreak?.key) onRecall(notice.leaseBreak.key);
       if (notice?.closing || notice?.moveTo) this.lose(notice.closing || "its session has moved");
     });
     this.caller = new Caller(this.channel, parts.runtime, (error) => this.lostBy(error));

@@ -72,7 +72,6 @@ export class NfsClient {
     const records = [...this.attached].map(({ clientRecord }) => clientRecord);
     this.sessions = SessionTable.fromRecords(this.clientId, records);
     for (const callback of this.sessions.owedCallbacks) this.lockWaiters.add(callback, null);
-    this.recalls.changed(true);
     return true;
   }
 
@@ -133,11 +132,6 @@ export class NfsClient {
 
   get canBeCalled(): boolean {
     return this.sessions.backChannel !== undefined;
-  }
-
-  /** One of its requests is in flight. */
-  get isWaiting(): boolean {
-    return this.lease.isHeld;
   }
 
   /** Sends an operation over a back channel. False: the client has not executed it. */
@@ -221,8 +215,12 @@ export class NfsClient {
       parts.runtime.log.info(fields, this.isClosing ? "NFS client has gone" : "NFS client has to come back");
       this.drop();
     };
-    const account = new Account(parts, { clientId, address }, principal, onLost, () =>
-      this.recalls.changed(true),
+    const account = new Account(
+      parts,
+      { clientId, address },
+      principal,
+      onLost,
+      (handleId) => void this.recalls.recall(handleId),
     );
     this.attached.add(account);
     return account;

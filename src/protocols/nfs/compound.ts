@@ -1,6 +1,6 @@
 import type { RejectionLog } from "../../auth/users/rejection-log.js";
 import { sleep } from "../../runtime/wait.js";
-import { HoldfastError } from "../../wire/errors.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { type CallOptions, RETRY_TIMEOUT_MS } from "../caller.js";
@@ -70,13 +70,16 @@ interface Current {
 
 const IN_FLIGHT_POLL_MS = 20;
 const RECALL_POLL_MS = 10;
+const RECALL_POLL_MAX_MS = 250;
+/** A request waits for a revocation that is this near. */
+const REVOCATION_NEAR_MS = 11_000;
 /** What the result of a READ has before its data. */
 const RESULT_HEAD_BYTES = 8;
 const RECORD_MARK_BYTES = 4;
 /** Opcode, status, and the empty bitmap of a SETATTR. */
 const ERROR_RESULT_BYTES = 12;
 
-function isRecalling(thrown: unknown): boolean {
+function isRecalling(thrown: unknown): thrown is HoldfastError {
   return thrown instanceof HoldfastError && thrown.extras.errno === "EWOULDBLOCK";
 }
 
@@ -200,17 +203,36 @@ export class Compound {
     const request = namesHandle(body) ? { ...body, expected: { fileId: file.fileId } } : body;
     const account = await this.client.account(file.export.principal);
     const from = { ...account.origin, authSys: authSysOn(file.export, this.completed ?? this.credential) };
+    const changesData = body.write ?? body.zero ?? body.allocate;
     for (let waitedMs = 0; ; ) {
       try {
+        // Another mount of this client may still trust its cache.
+        if (
+          changesData &&
+          this.server.state().isNfsRecalling(account.sessionId, file.export.share, file.fileId)
+        )
+          throw new HoldfastError(ErrorCode.FILE_NOT_AVAILABLE, "its delegation is being recalled", {
+            errno: "EWOULDBLOCK",
+          });
         return await account.call(request, { ...options, from });
       } catch (thrown) {
-        // A delegation is usually back long before a client would retry after NFS4ERR_DELAY.
-        if (!isRecalling(thrown) || waitedMs >= limits.nfsRecallWaitMs) throw thrown;
+        if (!isRecalling(thrown) || waitedMs >= this.recallWaitMs(thrown)) throw thrown;
       }
-      const pauseMs = RECALL_POLL_MS + Math.floor(waitedMs / 2);
+      const pauseMs = Math.min(RECALL_POLL_MS + Math.floor(waitedMs / 2), RECALL_POLL_MAX_MS);
       await sleep(this.server.runtime.scheduler, pauseMs);
       waitedMs += pauseMs;
     }
+  }
+
+  /**
+   * A delegation is usually back long before a client would retry after NFS4ERR_DELAY. If it is not, Linux pauses for up to 15 s
+   * between its retries, and would sleep through the revocation. But it binds a back channel only when it has no request in flight.
+   */
+  private recallWaitMs({ extras }: HoldfastError): number {
+    const isNear = (extras.retryAfterMs || Infinity) <= REVOCATION_NEAR_MS;
+    return isNear && this.inSession.session.backChannel?.isUp !== false
+      ? limits.nfsRecallMs
+      : limits.nfsRecallWaitMs;
   }
 
   get requestId(): v1.IRequestId {
@@ -250,7 +272,7 @@ export class Compound {
     }
   }
 
-  private get isLast(): boolean {
+  get isLast(): boolean {
     return this.place === this.count - 1;
   }
 

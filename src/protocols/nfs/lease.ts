@@ -29,10 +29,6 @@ export class Lease {
     };
   }
 
-  get isHeld(): boolean {
-    return this.holds > 0;
-  }
-
   end(): void {
     this.timer.cancel();
   }

@@ -24,12 +24,13 @@ export interface NfsParts {
   keepsDelegations(): boolean;
   /** This node's copy of the state. It has all that the node has acknowledged. */
   state(): {
-    nfsDelegationsOf(sessionId: number): Iterable<NfsDelegation>;
+    nfsDelegation(handleId: Uint8Array): NfsDelegation | undefined;
+    isNfsRecalling(sessionId: number, share: string, fileId: string): boolean;
     session(id: number): v1.ISessionRecord | undefined;
     testLock(query: v1.ILockQuery): v1.ILockRecord | null;
   };
-  /** Those that are granted here. */
-  readonly delegations: "none" | "read" | "all";
+  /** Whether read delegations are granted here. */
+  readonly delegates: boolean;
   /** How long a silent client keeps its opens and locks. */
   readonly stateMs: number;
   /**

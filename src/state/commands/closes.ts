@@ -5,6 +5,7 @@ import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { EventKind } from "../events.js";
 import { idOf, shortHex } from "../ids.js";
+import { isNfsDelegation } from "../steps/nfs-delegations.js";
 import { onHandleOnce } from "../steps/on-handle.js";
 import { noteChanged } from "../steps/changes.js";
 import { closeIfPending, closeHandle, closeHandle as close } from "../steps/closing.js";
@@ -87,7 +88,8 @@ function closeOnce(
     return fail(ErrorCode.LIMIT_EXCEEDED, `the reason is longer than ${FORCED_MAX} characters`);
   if (handle.state === v1.HandleState.HANDLE_CLOSED) return again(session, handle);
   if (handle.state === v1.HandleState.HANDLE_CLOSING) return underWay(tx, handle);
-  if (handle.state !== v1.HandleState.HANDLE_OPEN || !handle.isConnected)
+  const isRevocation = command.forced !== "" && tx.has("nfsRecalls") && isNfsDelegation(tx, handle);
+  if (handle.state !== v1.HandleState.HANDLE_OPEN || !(handle.isConnected || isRevocation))
     return failed(unknownHandle(session, handle.id));
   const overtaken = openSequenceProblem(handle, command.ifOpenSequence);
   if (overtaken !== null) return overtaken;

@@ -106,3 +106,18 @@ export function expireBreak(tx: Tx, command: Decoded<v1.IExpireBreak>): v1.IComm
   endBreak(tx, lease, 0);
   return {};
 }
+
+/** Keeps for the next owner of a session how long its NFS delegations have been recalled (semantics.md P10). */
+export function noteRecalls(tx: Tx, command: Decoded<v1.INoteRecalls>): v1.ICommandResult {
+  if (!tx.has("nfsRecalls"))
+    return fail(ErrorCode.NOT_SUPPORTED, "not every member of the cluster knows the times of recalls yet");
+  const session = enterSession(tx, command.fence);
+  if (!(session instanceof SessionRow)) return failed(session);
+  for (const { handleId, waitedMs } of command.recalls) {
+    const lease = tx.store.leases.get(session.client, idOf(handleId));
+    if (!lease?.r.nfsDelegation || !lease.r.breaking) continue;
+    lease.r.recallWaitedMs = Math.max(lease.r.recallWaitedMs, waitedMs);
+    tx.store.touch(lease);
+  }
+  return {};
+}

@@ -33,7 +33,7 @@ import {
   type Step,
   waitingText,
 } from "./holders.js";
-import { recallNfsForEffect } from "./nfs-delegations.js";
+import { holdsPath, recallNfsForEffect } from "./nfs-delegations.js";
 import { deferDelete, isPendingElsewhere, openStreams } from "./streams.js";
 import { appendMark, changedSince, flushedSince, writeMark } from "./names.js";
 import { mayAddName, noNewEntries } from "./new-names.js";
@@ -293,7 +293,7 @@ function noneBelow(tx: Tx, attempt: EffectAttempt): Step {
   const { effect } = attempt;
   const below = tx.store.handles.paths
     .below(effect.share ?? "", effect.path ?? "")
-    .filter((other) => other.holds && !allowsRename(tx, effect, other))
+    .filter((other) => holdsPath(tx, other) && !allowsRename(tx, effect, other))
     .sort(byHandleId)
     .filter((other) => !closeForgotten(tx, other));
   if (below.length === 0) return null;
@@ -329,7 +329,7 @@ function targetFree(tx: Tx, attempt: EffectAttempt): Step {
   const target = effect.targetPath ?? "";
   const holders = tx.store.handles.paths
     .at(share, target)
-    .filter((other) => other.holds)
+    .filter((other) => holdsPath(tx, other))
     .sort(byHandleId);
   const text = `${share}:${target}`;
   if (holders.some((other) => other.deleteSet))
@@ -438,7 +438,7 @@ function mayFence(tx: Tx, attempt: EffectAttempt): Step {
 function mayMakeName(tx: Tx, attempt: EffectAttempt): Step {
   const { effect } = attempt;
   const there = tx.store.handles.paths.at(effect.share ?? "", effect.path ?? "");
-  if (effect.fileId || there.some((other) => other.holds))
+  if (effect.fileId || there.some((other) => holdsPath(tx, other)))
     return reject(ErrorCode.OBJECT_NAME_COLLISION, `${where(effect)} exists already`);
   return null;
 }

@@ -9,6 +9,7 @@ import { v1 } from "../../wire/index.js";
 import { LeaseBit, type NfsDelegation } from "../../wire/lease-state.js";
 import { limits } from "../../wire/limits.js";
 import { idOf } from "../ids.js";
+import { getsWriteDelegation, isAlone, setsOnlySizeOrTimes, WRITE } from "../legacy/nfs-write-delegations.js";
 import { accessGroups, accessOf, Group, touchesContent } from "../rules/access.js";
 import type { Store } from "../store.js";
 import type { HandleRow } from "../tables/handle-row.js";
@@ -25,7 +26,6 @@ import { completeOpen, newHandle } from "./new-handle.js";
 import { MOVES } from "./sole.js";
 
 const READ = LeaseBit.read;
-const WRITE = LeaseBit.read | LeaseBit.write;
 
 /** Adds the delegation that an open has asked for to its result, if the file can be delegated. */
 export function withNfsDelegation(
@@ -66,10 +66,10 @@ function hasRoom({ leases }: Store, session: SessionRow): boolean {
   );
 }
 
-/** Zero: none. A write delegation lets its client read too, so an open for writing alone gets none. */
+/** Zero: none. */
 function stateFor(tx: Tx, opened: HandleRow): number {
   const { handles, leases, effects, pending } = tx.store;
-  const { session, share, path, fileId } = opened;
+  const { share, path, fileId } = opened;
   const isBusy =
     effects.ofFile(share, fileId).length > 0 ||
     pending.ofFile(share, fileId).length > 0 ||
@@ -77,18 +77,11 @@ function stateFor(tx: Tx, opened: HandleRow): number {
     handles.fileLocks.of(opened).size > 0 ||
     leases.among(share, fileId).some(({ r }) => r.breaking);
   if (isBusy || !opened.followsSession || opened.directory || holdsNfsDelegation(tx, opened)) return 0;
-  const groups = accessGroups(opened.grantedAccess);
   const mask = leaseMask(tx.store.share(share));
-  if (groups === Group.read && mask & READ) {
-    const mayChange = (other: HandleTraits) => other.deleteSet || changes(other.grantedAccess);
-    return handles.among(share, fileId).some(mayChange) ? 0 : READ;
-  }
-  const mayWrite = groups === (Group.read | Group.write) && (mask & WRITE) === WRITE;
-  return mayWrite && isAlone(tx, session, share, fileId) ? WRITE : 0;
-}
-
-function isAlone({ store }: Tx, session: SessionRow, share: string, fileId: string): boolean {
-  return store.handles.ofFile(share, fileId).every((other) => other.session === session);
+  if (accessGroups(opened.grantedAccess) !== Group.read)
+    return getsWriteDelegation(tx, opened, mask) ? WRITE : 0;
+  const mayChange = (other: HandleTraits) => other.deleteSet || changes(other.grantedAccess);
+  return mask & READ && !handles.among(share, fileId).some(mayChange) ? READ : 0;
 }
 
 function changes(access: number): boolean {
@@ -97,6 +90,14 @@ function changes(access: number): boolean {
 
 export function isNfsDelegation({ store }: Tx, handle: HandleRow): boolean {
   return store.leases.of(handle)?.r.nfsDelegation ?? false;
+}
+
+/**
+ * True if an effect has to reckon with a handle that it finds by a path. A delegation of the effect's own files has been returned by
+ * then, so one that is left is of a file that has lost this path on the storage.
+ */
+export function holdsPath(tx: Tx, handle: HandleRow): boolean {
+  return handle.holds && !(tx.has("nfsRecalls") && isNfsDelegation(tx, handle));
 }
 
 /** True if the session of this handle has a delegation of the same file. */
@@ -114,8 +115,8 @@ function isOf(session: SessionRow, lease: LeaseRow): boolean {
 }
 
 /**
- * A holder that has the file open for writing may have exclusive locks that no node has seen, whichever kind its delegation is. So
- * it has to be the file's only client.
+ * The holder's own open for writing recalls too: two mounts of a host are one client, but have two caches. Clients expect that open
+ * to succeed while they have the delegation, so its writes and exclusive locks wait instead.
  */
 export function recallNfsForOpen(
   tx: Tx,
@@ -125,16 +126,21 @@ export function recallNfsForOpen(
 ): Step {
   if (!touchesContent(access)) return null;
   const hasWriter = () => tx.store.handles.among(share, fileId).some((each) => changes(each.grantedAccess));
+  const isOwn = (lease: LeaseRow) => isOf(session, lease) && lease.r.state === READ && changes(access);
+  if (tx.has("nfsRecalls")) recall(tx, session, delegationsOf(tx, share, fileId).filter(isOwn));
   const conflicts = (lease: LeaseRow) =>
     isOf(session, lease)
-      ? lease.r.state === READ && changes(access) && !isAlone(tx, session, share, fileId)
+      ? isOwn(lease) && !tx.has("nfsRecalls") && !isAlone(tx, session, share, fileId)
       : changes(access) || !(tolerates & ShareBit.read) || hasWriter();
   return recall(tx, session, delegationsOf(tx, share, fileId).filter(conflicts));
 }
 
 /** Other protocols can lock a file exclusively that they have opened only for reading. */
 export function recallNfsForLock(tx: Tx, { session, share, fileId }: HandleRow, isExclusive: boolean): Step {
-  const conflicts = (lease: LeaseRow) => (isExclusive || lease.r.state === WRITE) && !isOf(session, lease);
+  const conflicts = (lease: LeaseRow) =>
+    isOf(session, lease)
+      ? isExclusive && lease.r.state === READ && tx.has("nfsRecalls")
+      : isExclusive || lease.r.state === WRITE;
   return recall(tx, session, delegationsOf(tx, share, fileId).filter(conflicts));
 }
 
@@ -151,8 +157,7 @@ export function recallNfsForEffect(tx: Tx, session: SessionRow, effect: v1.IEffe
   const met = new Set([
     ...delegationsOf(tx, share, effect.fileId ?? ""),
     ...delegationsOf(tx, share, effect.targetFileId ?? ""),
-    ...paths.at(share, path),
-    ...paths.at(share, effect.targetPath ?? ""),
+    ...(tx.has("nfsRecalls") ? [] : [...paths.at(share, path), ...paths.at(share, effect.targetPath ?? "")]),
     ...(movesDirectory ? paths.below(share, path) : []),
   ]);
   const isExempt = (lease: LeaseRow) =>
@@ -163,17 +168,6 @@ export function recallNfsForEffect(tx: Tx, session: SessionRow, effect: v1.IEffe
     session,
     conflicting.sort((a, b) => (a.id < b.id ? -1 : 1)),
   );
-}
-
-function setsOnlySizeOrTimes({ kind, posixAttributes }: v1.IEffectRecord): boolean {
-  if (kind !== v1.EffectKind.EFFECT_TRUNCATE && kind !== v1.EffectKind.EFFECT_SET_ATTRIBUTES) return false;
-  try {
-    const { posix } = v1.SetAttributesRequest.decode(posixAttributes ?? new Uint8Array(0));
-    return (posix?.mode ?? posix?.uid ?? posix?.gid ?? null) === null;
-  } catch {
-    // No command may make the state throw.
-    return false;
-  }
 }
 
 /**
@@ -192,17 +186,43 @@ function recall(tx: Tx, caller: SessionRow, leases: readonly LeaseRow[]): Step {
   }
   const what = `the NFS delegation of ${first.r.share}:${first.r.path}`;
   if (caller.r.clientRecord.length === 0) return { waitFor: `the return of ${what}` };
+  const { recallWaitedMs } = first.r;
+  const end = recallWaitedMs > 0 && { retryAfterMs: Math.max(1, limits.nfsRecallMs - recallWaitedMs) };
   return {
-    refuse: fail(ErrorCode.FILE_NOT_AVAILABLE, `${what} is being recalled`, { errno: "EWOULDBLOCK" }),
+    refuse: fail(ErrorCode.FILE_NOT_AVAILABLE, `${what} is being recalled`, { errno: "EWOULDBLOCK", ...end }),
   };
 }
 
 export function* nfsDelegationsOf(store: Store, sessionId: number): Iterable<NfsDelegation> {
   const session = store.sessions.byId.get(sessionId);
-  for (const { r, handles } of store.leases.nfsDelegationsOf(session?.client ?? ""))
+  for (const { handles } of store.leases.nfsDelegationsOf(session?.client ?? ""))
     for (const handle of handles) {
-      if (handle.session !== session) continue;
-      const ageMs = store.cluster.r.clusterTimeMs - handle.openedMs;
-      yield { handleId: r.key, share: r.share, fileId: r.fileId, isRecalled: r.breaking, ageMs };
+      const delegation = handle.session === session && nfsDelegationOf(store, handle);
+      if (delegation) yield delegation;
     }
+}
+
+export function isNfsRecalling(store: Store, sessionId: number, share: string, fileId: string): boolean {
+  if (store.leases.nfsDelegationCount === 0) return false;
+  const recalled = store.leases.ofFile(
+    share,
+    fileId,
+    ({ r }) => r.nfsDelegation && r.breaking && r.state === READ,
+  );
+  return recalled.some(({ handles }) => [...handles].some(({ session }) => session.r.id === sessionId));
+}
+
+export function nfsDelegationOf(store: Store, handle: HandleRow | undefined): NfsDelegation | undefined {
+  const lease = handle?.isOpen ? store.leases.of(handle)?.r : undefined;
+  if (handle === undefined || !lease?.nfsDelegation) return undefined;
+  return {
+    handleId: lease.key,
+    share: handle.share,
+    path: handle.path,
+    fileId: handle.fileId,
+    isForWriting: lease.state === WRITE,
+    isRecalled: lease.breaking,
+    waitedMs: lease.recallWaitedMs,
+    ageMs: store.cluster.r.clusterTimeMs - handle.openedMs,
+  };
 }

@@ -7,6 +7,7 @@ import { fail, type Tx } from "../tx.js";
 import { breakLeases } from "./breaks.js";
 import { lockedRange } from "./exclusion.js";
 import { absentHolders, holdersOf, shareModes, type Step, waitingText } from "./holders.js";
+import { holdsPath } from "./nfs-delegations.js";
 
 /**
  * New content for a name, under the rules of an open that overwrites the file and shares everything. While others have the
@@ -31,7 +32,9 @@ export function mayPut(
   if (handle !== null && (handle.grantedAccess & Access.writeData) === 0)
     return { refuse: fail(ErrorCode.ACCESS_DENIED, `${where}: the handle has no right to write`) };
   const actor = { client: session.client, leaseKey: handle?.leaseKey ?? "" };
-  const holders = holdersOf(tx, share, path, effect.fileId ?? "", handle);
+  const holders = holdersOf(tx, share, path, effect.fileId ?? "", handle).filter((holder) =>
+    holdsPath(tx, holder),
+  );
   if (holders.some((holder) => holder.deleteSet))
     return { refuse: fail(ErrorCode.DELETE_PENDING, `${where} is being deleted`) };
   const aspirant = { ...actor, access: Access.writeData, share: 7, overwrites: true };

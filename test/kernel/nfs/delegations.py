@@ -1,5 +1,5 @@
 """Cases for NFS delegations. Arguments: the name of a case, then mount points of one share, which are different clients."""
-import fcntl, os, re, sqlite3, statistics, sys, time
+import fcntl, os, re, statistics, sys, time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -27,10 +27,10 @@ def new_file(mount, text="old"):
     return name
 
 
-def delegate(mount, name, mode):
+def delegate(mount, name):
     def opens_locally():
         before = sent(mount, "OPEN", "OPEN_NOATTR")
-        open(Path(mount, name), mode).close()
+        open(Path(mount, name)).close()
         return sent(mount, "OPEN", "OPEN_NOATTR") == before
 
     until(opens_locally)
@@ -51,23 +51,22 @@ def let_test_act(text=""):
 
 def counts(a):
     """From the third open on, neither an open nor a lock sends a request."""
-    for mode, lock in ("r", fcntl.LOCK_SH), ("r+", fcntl.LOCK_EX):
-        name = new_file(a)
+    name = new_file(a)
 
-        def cost(times):
-            operations = "OPEN OPEN_NOATTR CLOSE LOCK LOCKU READ ACCESS GETATTR LOOKUP".split()
-            before = [sent(a, each) for each in operations]
-            for _ in range(times):
-                with open(Path(a, name), mode) as file:
-                    fcntl.lockf(file, lock)
-                    assert file.read() == "old"
-            return {each: sent(a, each) - count for each, count in zip(operations, before) if sent(a, each) > count}
+    def cost(times):
+        operations = "OPEN OPEN_NOATTR CLOSE LOCK LOCKU READ ACCESS GETATTR LOOKUP".split()
+        before = [sent(a, each) for each in operations]
+        for _ in range(times):
+            with open(Path(a, name)) as file:
+                fcntl.lockf(file, fcntl.LOCK_SH)
+                assert file.read() == "old"
+        return {each: sent(a, each) - count for each, count in zip(operations, before) if sent(a, each) > count}
 
-        delegate(a, name, mode)
-        cost(1)
-        # The attributes of the directory may time out meanwhile.
-        costs = [cost(20) for _ in range(3)]
-        assert {} in costs, costs
+    delegate(a, name)
+    cost(1)
+    # The attributes of the directory may time out meanwhile.
+    costs = [cost(20) for _ in range(3)]
+    assert {} in costs, costs
 
 
 def modes(a):
@@ -78,8 +77,8 @@ def modes(a):
     os.chown(Path(a, name), 2001, 2001)
     os.chmod(Path(a, name), 0o600)
     os.seteuid(2001)
-    delegate(a, name, "r+")
-    with open(Path(a, name), "r+") as file:
+    delegate(a, name)
+    with open(Path(a, name)) as file:
         os.seteuid(0)
         os.seteuid(2002)
         try:
@@ -89,33 +88,28 @@ def modes(a):
             os.seteuid(0)
             os.seteuid(2001)
         os.fchmod(file.fileno(), 0)
-        file.write("new")
+        fcntl.fcntl(file, fcntl.F_SETFL, os.O_DIRECT)
+        assert os.pread(file.fileno(), 3, 0) == b"old"
     os.seteuid(0)
-    assert Path(a, name).read_text() == "new"
 
 
 def changes(a, b, smb):
     """The holder sees each change at once. Prints the median time of an open that recalls, in ms."""
     times = []
-    for mode in "r", "r+":
-        for other in b, smb:
-            name = new_file(a)
-            delegate(a, name, mode)
-            assert Path(a, name).read_text() == "old"
-            began = time.monotonic()
-            with open(Path(other, name), "r+") as file:
-                times.append(time.monotonic() - began)
-                file.write("new")
-            assert Path(a, name).read_text() == "new"
+    for other in b, smb, b, smb:
         name = new_file(a)
-        delegate(a, name, mode)
-        with open(Path(a, name), mode) as file:
-            os.rename(Path(b, new_file(b, "new")), Path(b, name))
-            assert (file.read(), Path(a, name).read_text()) == ("old", "new")
+        delegate(a, name)
+        assert Path(a, name).read_text() == "old"
+        began = time.monotonic()
+        with open(Path(other, name), "r+") as file:
+            times.append(time.monotonic() - began)
+            file.write("new")
+        assert Path(a, name).read_text() == "new"
     name = new_file(a)
-    delegate(a, name, "r+")
-    Path(a, name).write_text("longer")
-    assert os.stat(Path(b, name)).st_size == 6, "close() has not waited for the data"
+    delegate(a, name)
+    with open(Path(a, name)) as file:
+        os.rename(Path(b, new_file(b, "new")), Path(b, name))
+        assert (file.read(), Path(a, name).read_text()) == ("old", "new")
     print(round(1000 * statistics.median(times)))
 
 
@@ -133,47 +127,42 @@ def waiting_lock(a, b):
         print(round(1000 * (time.monotonic() - began)))
 
 
-def fault_in_recall(a, b, smb):
-    """The test strikes while the holder of a file sends its local locks, and has a transaction open in a delegated database."""
-    name, database, offsets = new_file(a), new_file(a, ""), range(0, 600, 2)
-    connect = lambda mount: sqlite3.connect(Path(mount, database), timeout=0, isolation_level=None)
-    delegate(a, database, "r+")
+def two_mounts(writable, read_only):
+    """These two are one client with two caches."""
+    name = new_file(writable)
+    delegate(read_only, name)
+    with open(Path(read_only, name)) as reader:
+        fcntl.lockf(reader, fcntl.LOCK_SH)
+        assert reader.read() == "old"
+        with open(Path(writable, name), "a") as writer:
+            assert not can_lock(writer), "a lock is held twice"
+            writer.write("new")
+    assert Path(read_only, name).read_text() == "oldnew"
+
+
+def fault_in_recall(a, b):
+    """The test strikes while the holder of a file sends its local locks."""
+    name, offsets = new_file(a), range(0, 200, 2)
+    delegate(a, name)
     before = sent(a, "LOCK")
-    mine = connect(a)
-    mine.executescript("create table t(n); begin immediate; insert into t values (1)")
-    delegate(a, name, "r+")
-    with open(Path(a, name), "r+b", buffering=0) as holder:
-        assert all(can_lock(holder, 1, offset) for offset in offsets)
-        assert can_lock(holder, 1, 1)
-        holder.write(b"new")
-        # Linux sends its data at an unlock or a close, not at a recall.
-        fcntl.lockf(holder, fcntl.LOCK_UN, 1, 1)
+    with open(Path(a, name)) as holder:
+        for offset in offsets:
+            fcntl.lockf(holder, fcntl.LOCK_SH, 1, offset)
         assert sent(a, "LOCK") == before
         opened = background(open, Path(b, name), "r+")
         until(lambda: sent(a, "LOCK") > before)
         let_test_act()
         with opened.result() as rival:
-            assert not any(can_lock(rival, 1, offset) for offset in offsets[::5]), "a lock is held twice"
+            assert not any(can_lock(rival, 1, offset) for offset in offsets[::3]), "a lock is held twice"
             assert can_lock(rival, 1, 1)
-            assert rival.read() == "new"
-    theirs = connect(b)
-    try:
-        theirs.execute("begin immediate")
-        assert False, "two clients write the database"
-    except sqlite3.OperationalError as error:
-        assert "locked" in str(error), error
-    mine.execute("commit")
-    theirs.execute("insert into t values (2)")
-    for each in mine, theirs, connect(smb):
-        assert each.execute("select sum(n) from t").fetchall() == [(3,)]
-        each.close()
-    assert Path(smb, name).read_text() == "new"
+            rival.write("new")
+    assert Path(a, name).read_text() == "new"
 
 
 def revoked(a, b):
     """The test ends the delegation of the file whose name is printed."""
     name = new_file(a)
-    delegate(a, name, "r")
+    delegate(a, name)
     with open(Path(a, name)) as file:
         before = sent(a, "FREE_STATEID")
         acted = background(let_test_act, name)

@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { NFS_PORT } from "../../lab/addresses.js";
 import type { Guest } from "../../lab/guest/guest.js";
 import { CHECKOUT } from "../../lab/network.js";
 
@@ -11,9 +10,6 @@ const PROGRAM = [
   "-c",
   readFileSync(join(CHECKOUT, "test", "kernel", "nfs", "delegations.py"), "utf8"),
 ];
-
-/** For the configuration of a lab's nodes. */
-export const ALL_DELEGATIONS = { nfs: { listen: `0.0.0.0:${NFS_PORT}`, delegations: "all" } };
 
 /** Runs a case of delegations.py, and resolves with its output. `act` runs when the case has printed a line and waits. */
 export async function delegationCase(

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { CLUSTER_NAME } from "../../lab/addresses.js";
 import type { Guest } from "../../lab/guest/guest.js";
+import { mountNfs } from "../../lab/guest/nfs-mount.js";
 import { useLab } from "../../lab/mocha.js";
 import type { LabNode } from "../../lab/node.js";
 import { WITHIN_MS } from "../../lab/processes.js";
@@ -9,7 +10,7 @@ import { repeats } from "../../soak.js";
 import { until } from "../../until.js";
 import { mount, script } from "../client.js";
 import { assertPosixCases, mountedGuest, NFS_PACKAGES, NfsClients } from "./client.js";
-import { ALL_DELEGATIONS, delegationCase } from "./delegations.js";
+import { delegationCase } from "./delegations.js";
 
 const KILLS = repeats(1, 10);
 /** Nodes that a rolling restart takes. */
@@ -47,10 +48,7 @@ assert os.path.exists("news")`;
 
 describe("programs on NFS mounts of Linux 6.1 notice no failover", function () {
   this.timeout(900_000);
-  const lab = useLab(
-    { storage: "local", virtualIp: true, servesNfs: true, config: () => ALL_DELEGATIONS },
-    NFS_PACKAGES,
-  );
+  const lab = useLab({ storage: "local", virtualIp: true, servesNfs: true }, NFS_PACKAGES);
   let guest: Guest;
   let clients: NfsClients;
 
@@ -180,12 +178,17 @@ describe("programs on NFS mounts of Linux 6.1 notice no failover", function () {
       });
 
     for (const fault of ["kill", "stop"] as const)
-      it(`local locks and a SQLite transaction outlive a ${fault} during a recall`, async () => {
+      it(`local locks outlive a ${fault} during a recall`, async () => {
         const node = await clients.serving();
-        await delegationCase(guest, ["fault_in_recall", ...POINTS], () => node[fault]());
+        await delegationCase(guest, ["fault_in_recall", "/v4.1", "/v4.2"], () => node[fault]());
         node.start();
         await lab().untilReady();
       });
+
+    it("a second mount of the holder reads what the first has written, and meets its locks", async () => {
+      await mountNfs(guest, `${CLUSTER_NAME}:/demo`, "/read-only", ["vers=4.1", "ro"]);
+      await delegationCase(guest, ["two_mounts", "/v4.1", "/read-only"]);
+    });
 
     it("an operator sees a delegation, and ends it", () =>
       delegationCase(guest, ["revoked", "/v4.1", "/v4.2"], async (name) => {

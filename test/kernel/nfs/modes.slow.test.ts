@@ -17,7 +17,7 @@ import { SERVICE_ID } from "../../service-user.js";
 import { repeats, seedOr } from "../../soak.js";
 import { until } from "../../until.js";
 import { script } from "../client.js";
-import { ALL_DELEGATIONS, delegationCase } from "./delegations.js";
+import { delegationCase } from "./delegations.js";
 import { type Attempt, overGrpc, overSmb, overWebdav } from "./other-protocols.js";
 
 const PROGRAM = ["python3", "-c", readFileSync(join(CHECKOUT, "test", "kernel", "nfs", "modes.py"), "utf8")];
@@ -75,7 +75,7 @@ describe("a share with modes, beside Linux itself", function () {
         nfs: [{ from: "10.77.0.0/24", squash: "none" }],
       })),
       // A loaded machine must not cost a node its lease, nor a host the virtual IP.
-      config: () => ({ ...ALL_DELEGATIONS, options: { leaseMs: 8_000, tickMs: 50, readyTimeoutMs: 5_000 } }),
+      config: () => ({ options: { leaseMs: 8_000, tickMs: 50, readyTimeoutMs: 5_000 } }),
       async prepare(lab) {
         giveIds(lab);
         planted = await tableOf(lab.nodes[0].host, "plant", `${SEED}`, join(lab.mountPoint, "old"));

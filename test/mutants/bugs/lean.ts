@@ -45,7 +45,7 @@ export const LEAN_BUGS = {
   nfsRecallLost: {
     rule: "P10",
     breaks: "the next node does not send the recall of an NFS delegation that began before its client came",
-    patches: [["protocols/nfs/client.js", "this.recalls.changed(true);", ""]],
+    patches: [["filenode/sessions/nfs-recalls.js", "session.notify({ leaseBreak: { key: handleId } });", ""]],
   },
   openPassesNfsDelegation: {
     rule: "P10",

@@ -1,8 +1,11 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
+import { readBitmap } from "../../../src/protocols/nfs/attributes.js";
+import type { XdrReader } from "../../../src/protocols/nfs/wire/xdr.js";
 import { access } from "../../../src/wire/access.js";
 import { ErrorCode } from "../../../src/wire/errors.js";
 import { v1 } from "../../../src/wire/index.js";
+import { LeaseBit } from "../../../src/wire/lease-state.js";
 import { limits } from "../../../src/wire/limits.js";
 import { quiet, TestClient } from "../../filenode/world.js";
 import { repeats, seedOr } from "../../soak.js";
@@ -48,8 +51,8 @@ describe("NFS delegations and the back channel", () => {
   }
   const asked = (mode = ops.READ, client = holder, file = fh) =>
     offered(mode | ops.WANT_DELEGATION, client, file);
-  const delegated = async (mode = ops.READ, file = fh) =>
-    (await asked(mode, holder, file))?.stateid ?? assert.fail("the file is not delegated");
+  const delegated = async (file = fh) =>
+    (await asked(ops.READ, holder, file))?.stateid ?? assert.fail("the file is not delegated");
   const flags = async () =>
     ((await holder.send([holder.nextSequence()])).results[0] as { flags: number }).flags;
   const bind = () => holder.alone(ops.bindConnToSession(holder.sessionId, FORE_OR_BOTH));
@@ -66,14 +69,10 @@ describe("NFS delegations and the back channel", () => {
     await quiet();
   }
 
-  it("a file is delegated at its second open, and can be read and written under the delegation alone", async () => {
-    assert.equal(await offered(ops.BOTH), null);
-    const { stateid, spaceLimit } = (await offered(ops.BOTH)) ?? assert.fail();
-    assert.equal(spaceLimit, 0);
-    await holder.on(fh, ops.write(stateid, 0, "longer"));
-    await holder.on(fh, ops.setattr({ size: 5, modified: "now" }, stateid));
-    assert.equal((await holder.on(fh, ops.read(stateid))).data.toString(), "longe");
-    assert.equal((await at.a.on(fh, ops.getattr)).size, 5);
+  it("a file is delegated at its second open, and can be read under the delegation alone", async () => {
+    assert.equal(await offered(ops.READ), null);
+    const { stateid } = (await offered(ops.READ)) ?? assert.fail();
+    assert.equal((await holder.on(fh, ops.read(stateid))).data.toString(), "text");
     for (const operation of [ops.close(stateid), ops.lock(stateid), ops.unlock(stateid)])
       assert.equal(await holder.statusOn(fh, operation), "BAD_STATEID");
     assert.equal(await holder.status(ops.freeStateid(stateid)), "LOCKS_HELD");
@@ -104,8 +103,8 @@ describe("NFS delegations and the back channel", () => {
     );
   });
 
-  async function restartWith(delegations: NfsWorld["delegations"]): Promise<void> {
-    at.world.delegations = delegations;
+  async function restartWithout(): Promise<void> {
+    at.world.delegates = false;
     await at.world.failOver();
     at.world.serving = "n1";
     await bind();
@@ -113,17 +112,12 @@ describe("NFS delegations and the back channel", () => {
 
   const REFUSALS: Record<string, [mode: number, prepare: () => unknown]> = {
     "beside a writer": [ops.READ, () => other.openFile("d/f")],
-    "for writing, beside a reader": [ops.BOTH, () => other.openFile("d/f", reading)],
+    "for writing": [ops.BOTH, () => {}],
     "for an open that cannot read": [ops.WRITE, () => {}],
-    "a second time": [ops.READ, delegated],
+    "a second time": [ops.READ, () => delegated()],
     "while the back channel is down": [ops.READ, () => holder.disconnect()],
     "without a back channel": [ops.READ, () => (holder = at.a)],
-    "for writing, on a share that has only read leases": [
-      ops.BOTH,
-      () => at.world.coordinator.apply({ defineShare: { share: { name: "demo", scaleOut: true } } }),
-    ],
-    "at a node that has them turned off": [ops.READ, () => restartWith("none")],
-    "for writing, at a node that grants only read delegations": [ops.BOTH, () => restartWith("read")],
+    "at a node that has them turned off": [ops.READ, () => restartWithout()],
     "for reading, to an owner that writes too": [ops.READ, () => holder.on(fh, ops.open(null))],
     "in a cluster of version 11": [
       ops.READ,
@@ -148,7 +142,7 @@ describe("NFS delegations and the back channel", () => {
         const stateid = await delegated();
         assert.equal(await asked(ops.READ, holder, second), null);
         await holder.on(fh, ops.delegreturn(stateid));
-        await delegated(ops.READ, second);
+        await delegated(second);
       } finally {
         Object.assign(limits, { [limit]: usual });
       }
@@ -156,66 +150,41 @@ describe("NFS delegations and the back channel", () => {
 
   const rename = (path: string, targetPath: string) =>
     byOther({ rename: { share: "demo", path, targetPath, replace: true } });
-  const CONFLICTS: Record<string, [mode: number, conflict: () => Promise<unknown>]> = {
-    "an open for writing": [ops.READ, () => at.a.on(fh, ops.open(null))],
-    "an open that denies reading": [
-      ops.READ,
-      () => at.a.on(fh, ops.open(null, { access: ops.READ, deny: ops.READ })),
-    ],
-    "an open for reading": [ops.BOTH, () => at.a.on(fh, ops.open(null, { access: ops.READ }))],
-    "a read without an open": [ops.BOTH, () => at.a.on(fh, ops.read(ops.ANONYMOUS))],
-    "a write without an open": [ops.READ, () => at.a.on(fh, ops.write(ops.ANONYMOUS, 0, "x"))],
-    "a truncation": [ops.BOTH, () => at.a.on(fh, ops.setattr({ size: 0 }))],
-    "a chmod": [ops.READ, () => at.a.on(fh, ops.setattr({ mode: 0o600 }))],
-    "a link": [ops.READ, () => at.a.must(...at.a.linking(fh, "new"))],
-    "a removal": [ops.READ, () => at.a.on(directory, ops.remove("f"))],
-    "a rename over it": [ops.READ, () => at.a.must(...at.a.renaming(at.a.root, "g", directory, "f"))],
-    "the holder's own chmod": [ops.BOTH, () => holder.on(fh, ops.setattr({ mode: 0 }))],
-    "the holder's own open for writing beside another reader": [
-      ops.READ,
-      () => other.openFile("d/f", reading).then(() => holder.on(fh, ops.open(null))),
-    ],
-    "an open for reading beside the holder's own open for writing": [
-      ops.READ,
-      async () => {
-        await holder.on(fh, ops.open(null));
-        assert.deepEqual(callbacks.recalled, []);
-        await other.openFile("d/f", reading);
-      },
-    ],
-    "another protocol's open": [ops.READ, () => other.openFile("d/f")],
-    "another protocol's open by another link": [ops.READ, () => other.openFile("link")],
-    "another protocol's open for deletion": [
-      ops.READ,
-      () => other.openFile("d/f", { desiredAccess: access.delete }),
-    ],
-    "another protocol's rename": [ops.READ, () => rename("d/f", "new")],
-    "another protocol's rename over another link": [ops.READ, () => rename("g", "link")],
-    "another protocol's rename of its directory": [ops.READ, () => rename("d", "e")],
-    "another protocol's removal": [ops.READ, () => byOther({ remove: { share: "demo", path: "d/f" } })],
-    "another protocol's removal of its tree": [
-      ops.READ,
-      () => byOther({ remove: { share: "demo", path: "d", directory: true, tree: true } }),
-    ],
-    "a put": [
-      ops.READ,
-      () => byOther({ put: { share: "demo", path: "d/f", size: 3, content: Buffer.from("new") } }),
-    ],
-    "a change of attributes through a handle without access to the data": [
-      ops.READ,
-      async () => {
-        const { handle = null } = await other.openFile("d/f", { desiredAccess: access.writeAttributes });
-        await byOther({ setInfo: { handle, basic: { attributes: 1 } } });
-      },
-    ],
+  const openedByHolder = async () => (await holder.on(fh, ops.open(null))).stateid;
+  const CONFLICTS: Record<string, () => Promise<unknown>> = {
+    "an open for writing": () => at.a.on(fh, ops.open(null)),
+    "an open that denies reading": () => at.a.on(fh, ops.open(null, { access: ops.READ, deny: ops.READ })),
+    "a write without an open": () => at.a.on(fh, ops.write(ops.ANONYMOUS, 0, "x")),
+    "a truncation": () => at.a.on(fh, ops.setattr({ size: 0 })),
+    "a chmod": () => at.a.on(fh, ops.setattr({ mode: 0o600 })),
+    "a link": () => at.a.must(...at.a.linking(fh, "new")),
+    "a removal": () => at.a.on(directory, ops.remove("f")),
+    "a rename over it": () => at.a.must(...at.a.renaming(at.a.root, "g", directory, "f")),
+    "the holder's own chmod": () => holder.on(fh, ops.setattr({ mode: 0 })),
+    "the holder's own write": async () => holder.on(fh, ops.write(await openedByHolder(), 0, "x")),
+    "the holder's own exclusive lock": async () => holder.on(fh, ops.lock(await openedByHolder())),
+    "another protocol's open": () => other.openFile("d/f"),
+    "another protocol's open by another link": () => other.openFile("link"),
+    "another protocol's open for deletion": () => other.openFile("d/f", { desiredAccess: access.delete }),
+    "another protocol's rename": () => rename("d/f", "new"),
+    "another protocol's rename over another link": () => rename("g", "link"),
+    "another protocol's rename of its directory": () => rename("d", "e"),
+    "another protocol's removal": () => byOther({ remove: { share: "demo", path: "d/f" } }),
+    "another protocol's removal of its tree": () =>
+      byOther({ remove: { share: "demo", path: "d", directory: true, tree: true } }),
+    "a put": () => byOther({ put: { share: "demo", path: "d/f", size: 3, content: Buffer.from("new") } }),
+    "a change of attributes through a handle without access to the data": async () => {
+      const { handle = null } = await other.openFile("d/f", { desiredAccess: access.writeAttributes });
+      await byOther({ setInfo: { handle, basic: { attributes: 1 } } });
+    },
   };
-  for (const [name, [mode, conflict]] of Object.entries(CONFLICTS))
+  for (const [name, conflict] of Object.entries(CONFLICTS))
     it(`${name} waits for the return`, async () => {
       await at.a.put("g", "other");
       await at.a.must(...at.a.linking(fh, "link"));
       // The node opens a file by the name that it has seen last.
       await holder.lookUp("d/f");
-      const stateid = await delegated(mode);
+      const stateid = await delegated();
       const recalled = new Promise((resolve) => (callbacks.onRecall = (id) => (resolve(id), true)));
       let isDone = false;
       const done = conflict().then(() => (isDone = true));
@@ -225,6 +194,13 @@ describe("NFS delegations and the back channel", () => {
       await holder.on(fh, ops.delegreturn(stateid));
       await at.world.until(done);
     });
+
+  it("the holder's own open for writing recalls it, and does not wait", async () => {
+    const stateid = await delegated();
+    await openedByHolder();
+    await pass(20);
+    assert.deepEqual(callbacks.recalled, [stateid]);
+  });
 
   it("a lock that the holder has taken locally wins against the lock that recalls", async () => {
     const under = await delegated();
@@ -258,20 +234,20 @@ describe("NFS delegations and the back channel", () => {
 
   for (const fault of ["failOver", "moveAddress"] as const)
     it(`after ${fault} the next node finds the sequence id, and sends the recall again`, async () => {
-      const stateid = await delegated(ops.BOTH);
+      for (let i = 0; i < 10; i++) await delegated(await at.a.put(`${i}`, "text", directory));
+      const stateid = await delegated();
       callbacks.onRecall = () => false;
-      const opened = other.openFile("d/f");
-      await pass(75_000);
+      const renamed = rename("d", "e");
+      await pass(8_000);
       assert.ok(callbacks.sequenceId > 66, "the first checkpoint is not passed");
       await at.world[fault]();
       callbacks.onRecall = () => true;
       assert.equal(await flags(), PATH_DOWN);
       await bind();
-      await pass(100);
-      assert.deepEqual([callbacks.recalled, await flags()], [[stateid], 0]);
-      await holder.on(fh, ops.write(stateid, 0, "x"));
+      await pass(2_000);
+      assert.deepEqual([callbacks.recalled.length, await flags()], [11, 0]);
       await holder.on(fh, ops.delegreturn(stateid));
-      await at.world.until(opened);
+      await at.world.until(renamed);
     });
 
   it("a client whose sequence id is not found is told to make a new session", async () => {
@@ -289,7 +265,7 @@ describe("NFS delegations and the back channel", () => {
     const damages = fc.array(fc.tuple(fc.nat(90), fc.nat(255), fc.boolean()), { minLength: 8, maxLength: 8 });
     for (const [i, damage] of fc.sample(damages, { seed: seedOr(1), numRuns: repeats(2, 100) }).entries()) {
       const file = await at.a.put(`${i}`, "text");
-      const stateid = await delegated(ops.READ, file);
+      const revoked = await delegated(file);
       callbacks.onRecall = () => false;
       assert.equal(await at.a.statusOn(file, ops.open(null)), "DELAY");
       for (const [offset, byte, cuts] of damage) {
@@ -303,12 +279,16 @@ describe("NFS delegations and the back channel", () => {
       }
       callbacks.alter = () => null;
       await pass(3 * limits.nfsCallbackMs);
-      assert.equal(await flags(), PATH_DOWN);
+      assert.equal(await flags(), PATH_DOWN | STATE_REVOKED);
+      await holder.must(ops.freeStateid(revoked));
       [callbacks.alter, callbacks.onRecall] = [(reply) => reply, () => true];
       await bind();
-      await pass(2_000);
+      const next = await at.a.put(`${i} next`, "text");
+      const stateid = await delegated(next);
+      assert.equal(await at.a.statusOn(next, ops.open(null)), "DELAY");
+      await pass(limits.nfsCallbackMs);
       assert.deepEqual(callbacks.recalled.at(-1), stateid);
-      await holder.on(file, ops.delegreturn(stateid));
+      await holder.on(next, ops.delegreturn(stateid));
     }
   });
 
@@ -321,23 +301,199 @@ describe("NFS delegations and the back channel", () => {
     assert.deepEqual(callbacks.recalled, []);
     await pass(5_000);
     assert.deepEqual(callbacks.recalled, [stateid]);
+    await pass(limits.nfsRecallMs);
+    assert.equal(await flags(), STATE_REVOKED);
   });
 
-  for (const isSilent of [true, false])
-    it(`the delegation of a ${isSilent ? "silent client" : "client that does not return it"} stands as long as a lock`, async () => {
-      await delegated(ops.BOTH);
-      const alive = isSilent ? [at.a] : [at.a, holder];
-      for (const ms of [limits.nfsStateMs - 3_000, 8_000]) {
-        assert.equal(await at.a.statusOn(fh, ops.open(null)), "DELAY");
-        await pass(ms, ...alive);
-      }
+  /** The seconds until a call has succeeded. `each` runs at the start of every one. */
+  async function secondsUntil(call: Promise<unknown>, each: (second: number) => unknown = () => {}) {
+    let isDone = false;
+    const done = call.finally(() => (isDone = true));
+    const { clock } = at.world.time.runtime(1);
+    const beganMs = clock.monotonicMs();
+    for (let second = 0; !isDone && second < 100; second++) {
+      await each(second);
+      await pass(1_000);
+    }
+    assert.ok(isDone);
+    await done;
+    return Math.round((clock.monotonicMs() - beganMs) / 1_000);
+  }
+  const assertWithin = (seconds: number, from: number, to: number) =>
+    assert.ok(seconds >= from && seconds <= to, `${seconds} s`);
+  const revocations = () => at.world.nodeLog.lines.filter(({ message }) => /which is revoked/.test(message));
+
+  /** Holds the storage's reads until the returned function is called. */
+  function stallReads(): () => void {
+    let release = () => {};
+    const stalled = new Promise<void>((resolve) => (release = resolve));
+    at.world.storageFaults = (operation) => (operation === "read" ? stalled : undefined);
+    return release;
+  }
+
+  /** Sends a READ on a connection and a slot of its own, without waiting. */
+  const readAside = (file: Buffer, stateid: Buffer) =>
+    void new NfsTalker(async () => {
+      const wire = at.world.connect();
+      return { ...wire, call: (record) => wire.send(record) };
+    }).send([holder.nextSequence(1), ops.putfh(file), ops.read(stateid)]);
+
+  describe("one that is not returned", () => {
+    const HOLDERS: Record<string, (stateid: Buffer) => unknown> = {
+      "is switched off": () => holder.disconnect(),
+      "denies having it": () => (callbacks.onRecall = () => false),
+      "goes on reading the file": (stateid) => holder.statusOn(fh, ops.read(stateid)),
+    };
+    for (const [name, act] of Object.entries(HOLDERS))
+      it(`is revoked after 15 s if its holder ${name}, whose locks stay`, async () => {
+        const locked = await at.a.put("locked", "text");
+        await holder.on(locked, ops.lock((await holder.on(locked, ops.open(null))).stateid));
+        const stateid = await delegated();
+        await act(stateid);
+        assertWithin(await secondsUntil(other.openFile("d/f"), () => act(stateid)), 15, 17);
+        assert.ok((await flags()) & STATE_REVOKED);
+        assert.deepEqual(
+          revocations().map(({ fields }) => fields),
+          [{ address: HOST, client: `holder (${HOST})`, share: "demo", path: "d/f" }],
+        );
+        const { stateid: theirs } = await at.a.on(locked, ops.open(null));
+        assert.equal(await at.a.statusOn(locked, ops.lock(theirs)), "DENIED");
+      });
+
+    it("holds up an NFS client until the revocation, which would sleep through it after NFS4ERR_DELAY", async () => {
+      await delegated();
+      assert.equal(await at.a.statusOn(fh, ops.open(null)), "DELAY");
+      await pass(6_000);
       await at.a.on(fh, ops.open(null));
-      if (isSilent) assert.equal(await holder.status(), "BADSESSION");
-      else assert.equal(await flags(), STATE_REVOKED);
     });
 
+    for (const isBack of [false, true])
+      it(`keeps its time through a failover${isBack ? "" : " that its holder never follows"}`, async () => {
+        await delegated();
+        const failOver = async () => {
+          await at.world.failOver();
+          if (isBack) await bind();
+        };
+        const opened = other.openFile("d/f");
+        assertWithin(await secondsUntil(opened, (second) => second === 10 && failOver()), 15, 19);
+      });
+
+    it("gains the time for which its node has no lease", async () => {
+      await delegated();
+      const { lease } = at.world.nodeOf("n1");
+      const lapse = (second: number) => (lease.held = second < 5 || second >= 15);
+      assertWithin(await secondsUntil(other.openFile("d/f"), lapse), 25, 27);
+    });
+
+    for (const isSameFile of [true, false])
+      it(`gains ${isSameFile ? "the time for which a read of it" : "nothing if another file"} waits for the storage`, async () => {
+        const file = isSameFile ? fh : await at.a.put("g", "text");
+        await delegated();
+        const { stateid } = await holder.on(file, ops.open(null, { access: ops.READ }));
+        const release = stallReads();
+        const stall = (second: number) =>
+          second === 5 ? readAside(file, stateid) : second === 25 && release();
+        const seconds = await secondsUntil(other.openFile("d/f"), stall);
+        release();
+        assertWithin(seconds, isSameFile ? 34 : 15, isSameFile ? 37 : 17);
+      });
+  });
+
+  it("a write delegation of release 0.4.0 is recalled at once, and stands as long as a lock", async () => {
+    at.world = await NfsWorld.start(12);
+    holder = await mount("holder", callbacks);
+    fh = await holder.put("f", "text");
+    const { coordinator } = at.world;
+    const apply = coordinator.apply.bind(coordinator);
+    coordinator.apply = (command, take) => {
+      const open = command.openHandle;
+      if (open?.handleId) open.nfsDelegationId = open.handleId.map((byte, i) => (i === 0 ? ~byte : byte));
+      return apply(command, take);
+    };
+    await holder.on(fh, ops.close((await holder.on(fh, ops.open(null))).stateid));
+    coordinator.apply = apply;
+    assert.equal(leases()[0]?.state, LeaseBit.read | LeaseBit.write);
+    await pass(2_000);
+    const [under = assert.fail("it is not recalled")] = callbacks.recalled;
+    await pass(3 * limits.nfsRecallMs, holder);
+    const { stateid } = await holder.on(fh, ops.open(null, { under }));
+    await holder.on(fh, ops.lock(stateid));
+    await holder.on(fh, ops.delegreturn(under));
+    assert.deepEqual(leases(), []);
+  });
+
+  describe("after its file was replaced directly on the storage", () => {
+    let under: Buffer;
+    beforeEach(async () => {
+      under = await delegated();
+      await at.a.put("d-new", "newer");
+      await at.world.nodeOf("n2").node.core.vfs("demo").rename("d-new", "d/f");
+    });
+
+    for (const name of [null, "f"])
+      it(`a local open that is claimed by ${name ? "name" : "filehandle"} reads the old file`, async () => {
+        const { stateid } = await holder.on(
+          name ? directory : fh,
+          ops.open(name, { access: ops.READ, under }),
+        );
+        const [, attributes] = await holder.must(ops.putfh(fh), ops.sizeAndTimes, ops.delegreturn(under));
+        assert.equal((attributes as { size: number }).size, "text".length);
+        assert.deepEqual(leases(), []);
+        assert.equal((await holder.on(fh, ops.read(stateid))).data.toString(), "text");
+        await holder.on(fh, ops.close(stateid));
+      });
+
+    it("it is returned at a node that has never had the file open", async () => {
+      await at.world.failOver();
+      const getattr = { ...ops.getattr, read: (from: XdrReader) => [readBitmap(from), from.opaque().length] };
+      const [, attributes] = await holder.must(ops.putfh(fh), getattr, ops.delegreturn(under));
+      assert.deepEqual(attributes, [[], 0]);
+      assert.deepEqual(leases(), []);
+    });
+
+    const remove = () => at.a.on(directory, ops.remove("f"));
+    const CHANGES: Record<string, () => Promise<unknown>> = {
+      "a removal of the new file and its directory": () =>
+        remove().then(() => at.a.on(at.a.root, ops.remove("d"))),
+      "a directory in its place": () => remove().then(() => at.a.mkdir("f", directory)),
+      "a rename over the new file": () => at.a.put("g", "text").then(() => rename("g", "d/f")),
+      "a put in its place": () =>
+        remove().then(() =>
+          byOther({ put: { share: "demo", path: "d/f", size: 1, content: Buffer.from("x") } }),
+        ),
+    };
+    for (const [name, change] of Object.entries(CHANGES))
+      it(`${name} does not recall it`, async () => {
+        await at.world.until(change());
+        assert.deepEqual(
+          leases().map(({ breaking }) => breaking),
+          [false],
+        );
+      });
+  });
+
+  it("a claim needs no permission of the file, but the share, and gets no more than the delegation", async () => {
+    const exported = (squash: "none" | "root") =>
+      at.world.export("demo", { modes: true, nfs: [{ from: "192.0.2.0/24", squash }] });
+    at.world = await NfsWorld.start();
+    exported("none");
+    holder = (await mount("root")).as(0);
+    fh = await holder.put("secret", "text");
+    await holder.on(fh, ops.setattr({ mode: 0o600 }));
+    const under = await delegated();
+    exported("root");
+    const claim = (mode: number) => ops.open(null, { access: mode, under });
+    assert.equal(await holder.statusOn(fh, ops.open(null, { access: ops.READ })), "ACCESS");
+    assert.equal(await holder.statusOn(fh, claim(ops.BOTH)), "ACCESS");
+    assert.equal(await holder.statusOn(holder.root, claim(ops.READ)), "BAD_STATEID");
+    const { stateid } = await holder.on(fh, claim(ops.READ));
+    assert.equal((await holder.on(fh, ops.read(stateid))).data.toString(), "text");
+    at.world.rights = () => "none";
+    assert.equal(await holder.statusOn(fh, claim(ops.READ)), "ACCESS");
+  });
+
   it("a client learns at any node that an operator has ended its delegation", async () => {
-    const stateid = await delegated(ops.BOTH);
+    const stateid = await delegated();
     at.world.coordinator.apply({ forceClose: { handleId: leases()[0]?.key ?? null, whenIdle: true } });
     await pass(100);
     await at.world.failOver();

@@ -218,14 +218,14 @@ export interface Opening extends Settings {
 /** Added to `access`, it asks for a delegation at the first open. */
 export const WANT_DELEGATION = 0x300;
 
-function delegation(from: XdrReader): { stateid: Buffer; spaceLimit: number | null } | null {
+function delegation(from: XdrReader): { stateid: Buffer } | null {
   const type = from.u32();
   if (type === 3 && from.u32() === 1) from.bool();
   if (type === 0 || type === 3) return null;
   const [id] = [stateid(from), from.bool()];
-  const spaceLimit = type === 2 && from.u32() === 1 ? size(from) : null;
+
   from.fixed(16);
-  return { stateid: id, spaceLimit };
+  return { stateid: id };
 }
 
 export const delegreturn = (id: Buffer) => op("DELEGRETURN", (to) => to.fixed(id));
@@ -246,7 +246,11 @@ export const open = (
         .bool(create !== undefined);
       if (create !== undefined) settings(to.u32(create === "guarded" ? 1 : 0), wanted);
       if (reclaim) to.u32(1).u32(0);
-      else if (under) to.u32(5).fixed(under);
+      else if (under && name === null) to.u32(5).fixed(under);
+      else if (under)
+        to.u32(2)
+          .fixed(under)
+          .string(name ?? "");
       else if (name === null) to.u32(4);
       else to.u32(0).string(name);
     },

@@ -37,7 +37,7 @@ export class NfsWorld extends World {
   /** False: as in a cluster of version 10. */
   keepsClientRecords = true;
   /** Of the nodes that boot from now on. */
-  delegations: NfsParts["delegations"] = "all";
+  delegates = true;
   /** The read barrier of all nodes. */
   catchesUp = async () => true;
   /** Whether new connections come from a port below 1024. */
@@ -100,7 +100,7 @@ export class NfsWorld extends World {
       keepsDelegations: () =>
         this.keepsClientRecords && supports(this.coordinator.state.cluster(), "nfsDelegations"),
       state: () => this.coordinator.state,
-      delegations: this.delegations,
+      delegates: this.delegates,
       stateMs: limits.nfsStateMs,
     };
   }

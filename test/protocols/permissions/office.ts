@@ -190,7 +190,7 @@ export class Office {
       keepsClientRecords: () => true,
       keepsDelegations: () => true,
       state: () => coordinator.state,
-      delegations: "all",
+      delegates: true,
       stateMs: limits.nfsStateMs,
     });
     const calls = new Calls();

@@ -7,6 +7,7 @@ import { Counter, Journal, Notice } from "./files.js";
 import { NfsFile } from "./nfs-file.js";
 import { NfsMount } from "./nfs-mount.js";
 import { type LeanNode, note } from "./node.js";
+import { UnwillingHolder } from "./unwilling-holder.js";
 import type { LeanWorld } from "./world.js";
 
 /** Longer than any run: no call is given up and no handle expires, so every error is a finding. */
@@ -74,16 +75,27 @@ export class Clients {
       const file = await new DelegatedFile(
         world,
         new NfsMount(world, process, PLACE, prng, "holder"),
-        prng,
       ).start();
       const steps = { write: () => file.write(session as Session) };
       return Object.fromEntries(this.files.map(({ name }) => [name, steps]));
     });
   }
 
-  private async add(name: string, connect: (process: SimProcess) => Promise<Client["steps"]>): Promise<void> {
+  /** Resolves when the first library client has begun to write a file whose delegation is never returned. */
+  async addUnwillingHolder(): Promise<UnwillingHolder> {
+    const { world, prng } = this;
+    const [session] = this.sessions.values();
+    const mount = new NfsMount(world, this.processOf("unwilling holder"), PLACE, prng, "unwilling");
+    return new UnwillingHolder(world, mount).start(session as Session);
+  }
+
+  private processOf(name: string): SimProcess {
     const { sim } = this.world;
-    const process = new SimProcess(sim, new SimClock(sim, 1, 5_000), sim.seeds.stream(name));
+    return new SimProcess(sim, new SimClock(sim, 1, 5_000), sim.seeds.stream(name));
+  }
+
+  private async add(name: string, connect: (process: SimProcess) => Promise<Client["steps"]>): Promise<void> {
+    const process = this.processOf(name);
     this.all.push({ name, process, steps: await connect(process) });
   }
 

@@ -1,5 +1,4 @@
 import type { Session } from "../../../src/client/index.js";
-import type { Prng } from "../../../src/testing/sim/prng.js";
 import { Violation } from "../../../src/testing/sim/index.js";
 import { WITH_BACK_CHANNEL } from "../../protocols/nfs/callbacks.js";
 import * as ops from "../../protocols/nfs/operations.js";
@@ -19,7 +18,6 @@ export class DelegatedFile {
   constructor(
     private readonly world: LeanWorld,
     private readonly mount: NfsMount,
-    private readonly prng: Prng,
   ) {}
 
   async start(): Promise<this> {
@@ -64,7 +62,7 @@ export class DelegatedFile {
     const ask = async <T>(file: Buffer, operation: ops.Operation<T>) =>
       (await mount.ask(file, operation)).results.at(-1) as T;
     this.isWanted = false;
-    const access = this.prng.pick([ops.READ, ops.BOTH]) | ops.WANT_DELEGATION;
+    const access = ops.READ | ops.WANT_DELEGATION;
     const { stateid, delegation } = await ask(mount.talker.root, ops.open(NAME, { access }));
     if (delegation !== null) {
       this.held = { stateid: delegation.stateid, isRecalled: false };

@@ -12,6 +12,8 @@ const RETRY_US = 500_000;
 export class NfsMount {
   readonly talker: NfsTalker;
   readonly callbacks = new Callbacks();
+  /** The flags of SEQUENCE that are no finding. */
+  expectedFlags = 0;
   private nextDialUs = 0;
 
   constructor(
@@ -30,10 +32,9 @@ export class NfsMount {
       const response = await talker.send([sequence, ops.putfh(fh), operation]);
       const { status, results } = response;
       const [sequenced] = results as [{ flags: number }?];
-      if (sequenced?.flags === PATH_DOWN)
-        await talker.send([ops.bindConnToSession(talker.sessionId, FORE_OR_BOTH)]);
-      else if (sequenced?.flags)
-        throw new Violation("calls succeed", `SEQUENCE has the flags ${sequenced.flags}`);
+      const flags = (sequenced?.flags ?? 0) & ~this.expectedFlags;
+      if (flags === PATH_DOWN) await talker.send([ops.bindConnToSession(talker.sessionId, FORE_OR_BOTH)]);
+      else if (flags) throw new Violation("calls succeed", `SEQUENCE has the flags ${flags}`);
       if (status === "OK" || status === "DENIED") return response;
       if (status !== "DELAY")
         throw new Violation("calls succeed", `NFS operation ${operation.opcode} gives ${status}`);

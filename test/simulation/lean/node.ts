@@ -73,7 +73,7 @@ export class LeanNode extends ClusterNode {
           ...nfsWiring(role, fileNode),
           shares: () => ["demo"],
           stateMs: OPTIONS.nfsStateMs,
-          delegations: "all",
+          delegates: true,
         },
         nfs,
       ),

@@ -8,6 +8,7 @@ import { KEY_SITUATIONS, KeyService } from "./key-service.js";
 import { type LeanNode, note } from "./node.js";
 import { forceTransfer, rebalance, replaceMember } from "./operator.js";
 import { SECOND_US } from "./outages.js";
+import type { UnwillingHolder } from "./unwilling-holder.js";
 import { LeanWorld } from "./world.js";
 
 const ROUNDS = 10;
@@ -20,6 +21,7 @@ const CALM_US = 3 * SECOND_US;
 export const LEAN_SITUATIONS = [
   "NFS client reconnected",
   "NFS delegation recalled",
+  "NFS delegation revoked",
   "SMB client has its handle back",
   "append or write met a lock",
   "cache dropped",
@@ -36,6 +38,7 @@ export const LEAN_SITUATIONS = [
 class LeanRun {
   /** Half of the seeds have file servers on resume keys. */
   private keys: KeyService | null = null;
+  private unwillingHolder: UnwillingHolder | null = null;
 
   constructor(
     private readonly world: LeanWorld,
@@ -59,6 +62,10 @@ class LeanRun {
     const ofKeys = world.sim.seeds.stream("keys");
     this.keys = ofKeys.chance(0.5) ? new KeyService(world, ofKeys) : null;
     this.keys?.start();
+    if (world.sim.seeds.stream("unwilling holder").chance(0.15)) {
+      const started = clients.addUnwillingHolder().then((holder) => void (this.unwillingHolder = holder));
+      await this.finish("start", "the unwilling holder still connects", started);
+    }
     const replaced = prng.chance(0.2) ? replaceMember(world, prng) : Promise.resolve();
     world.follow(replaced);
     await this.passingFaults(ROUNDS);
@@ -135,6 +142,7 @@ class LeanRun {
       );
     const stepsEnd = () => world.within(BOUND_US, "progress under faults", () => clients.unfinished());
     await stepsEnd();
+    await world.within(BOUND_US, "progress under faults", () => this.unwillingHolder?.heldUp() ?? []);
     for (const { name } of prng.shuffle(clients.files)) {
       await world.pause(prng.below(SECOND_US));
       clients.burst(name, 5_000);

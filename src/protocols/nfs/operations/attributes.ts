@@ -20,6 +20,8 @@ import { atPath, directoryOf, infoOf, sizeAndTimesOf, spaceOf, statOf } from "..
 import { digestOf } from "../ids.js";
 import { NfsError } from "../wire/status.js";
 import { type XdrReader, XdrWriter } from "../wire/xdr.js";
+import { handleToReturn } from "./delegations.js";
+import { afterwards } from "./names.js";
 import { checkOpenMode } from "./stateids.js";
 
 const ACCESS4_READ = 0x01;
@@ -51,10 +53,27 @@ function pseudoRootInfo({ exports }: Compound): v1.IFileInfo {
 
 export const getattr: Operation = async (compound, args, result) => {
   const bits = readable(readBitmap(args));
+  const returned = await handleToReturn(compound, args);
+  if (returned !== null) return beforeReturn(compound, returned, bits, result);
   const described = await describe(compound, compound.file, bits);
   const isTracked = described.info.directory && bits.includes(Attribute.change);
   writeAttributes(result, bits, isTracked ? await withShownChange(compound, described) : described);
 };
+
+/**
+ * After an error here Linux forgets the delegation, and its DELEGRETURN is never executed. So a file that even the delegation's
+ * handle does not reach has no attributes.
+ */
+async function beforeReturn(
+  compound: Compound,
+  handle: v1.IHandleId,
+  bits: readonly number[],
+  result: XdrWriter,
+): Promise<void> {
+  const file = { ...compound.shareFile("BAD_STATEID"), handle };
+  const described = await afterwards(describe(compound, file, bits));
+  writeAttributes(result, described ? bits : [], described ?? { file, info: {} });
+}
 
 async function withShownChange(compound: Compound, described: Described): Promise<Described> {
   const { file, info } = described;

@@ -1,7 +1,9 @@
 /** Granting and returning delegations (RFC 8881, 10.4). The state decides whether a file can be delegated. */
-import { LeaseBit } from "../../../wire/lease-state.js";
+import type { v1 } from "../../../wire/index.js";
 import type { Compound, Operation } from "../compound.js";
-import { delegationStateidOf, isDelegation, type Stateid, writeStateid } from "../ids.js";
+import { PSEUDO_ROOT } from "../filehandles.js";
+import { delegationStateidOf, isDelegation, readStateid, type Stateid, writeStateid } from "../ids.js";
+import { Op } from "../wire/opcodes.js";
 import { NfsError } from "../wire/status.js";
 import type { XdrReader, XdrWriter } from "../wire/xdr.js";
 import { readOwnStateid } from "./stateids.js";
@@ -12,15 +14,13 @@ const WANT_NO_DELEG = 0x400;
 const WANT_CANCEL = 0x500;
 const OPEN_DELEGATE_NONE = 0;
 const OPEN_DELEGATE_READ = 1;
-const OPEN_DELEGATE_WRITE = 2;
 const OPEN_DELEGATE_NONE_EXT = 3;
 const WND4_NOT_WANTED = 0;
 const WND4_CONTENTION = 1;
 const WND4_CANCELLED = 7;
-const NFS_LIMIT_SIZE = 1;
 
 /**
- * Whether an OPEN asks the state for a delegation. Its return costs a commit, which a file that is opened once would not earn.
+ * Whether an OPEN for reading asks the state for a delegation. Its return costs a commit, which a file that is opened once would not earn.
  * Linux states no preference. `claimed` is the key of the file in `client.opened`.
  */
 export function wantsDelegation(
@@ -28,22 +28,16 @@ export function wantsDelegation(
   share: string,
   claimed: string,
   want: number,
-  writes: boolean,
 ): boolean {
-  const isAllowed = server.delegations === "all" || (server.delegations === "read" && !writes);
-  if (!isAllowed || !client.canBeCalled || want >= WANT_NO_DELEG) return false;
+  if (!server.delegates || !client.canBeCalled || want >= WANT_NO_DELEG) return false;
   const known = client.opened.find(share, claimed);
   if (server.clients.contended.find(share, known ?? claimed) !== undefined) return false;
   return want !== WANT_NO_PREFERENCE || known !== undefined;
 }
 
 /** open_delegation4. */
-export function writeDelegation(result: XdrWriter, handleId: Uint8Array, leaseState: number): void {
-  const writes = leaseState & LeaseBit.write;
-  result.u32(writes ? OPEN_DELEGATE_WRITE : OPEN_DELEGATE_READ);
-  writeStateid(result, delegationStateidOf(handleId)).bool(false);
-  // No space is promised, so a close waits for its data.
-  if (writes) result.u32(NFS_LIMIT_SIZE).u64(0);
+export function writeDelegation(result: XdrWriter, handleId: Uint8Array): void {
+  writeStateid(result.u32(OPEN_DELEGATE_READ), delegationStateidOf(handleId)).bool(false);
   // An ACE that allows nothing: the client has to ask with ACCESS for each user.
   result.u32(0).u32(0).u32(0).string("");
 }
@@ -62,12 +56,20 @@ export function readDelegation(compound: Compound, args: XdrReader): Stateid {
   return stateid;
 }
 
+/** The handle of the delegation that the next operation returns, if it does. */
+export async function handleToReturn(compound: Compound, args: XdrReader): Promise<v1.IHandleId | null> {
+  if (compound.isLast || compound.file === PSEUDO_ROOT) return null;
+  const next = args.ahead();
+  if (next.isAtEnd || next.u32() !== Op.DELEGRETURN) return null;
+  const { principal, share } = compound.file.export;
+  return (await compound.client.account(principal)).handleOf(share, readStateid(next).open);
+}
+
 export const delegreturn: Operation = async (compound, args) => {
   const file = compound.shareFile("BAD_STATEID");
   const { open } = readDelegation(compound, args);
   const handle = await compound.handleOf(file, open);
   compound.server.paths.used(file, undefined);
   await compound.change(file, (send) => send({ close: { handle, briefly: true } }));
-  compound.client.recalls.returned(open);
   file.handle = undefined;
 };

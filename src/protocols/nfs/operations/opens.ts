@@ -123,8 +123,6 @@ export const open: Operation = async (compound, args, result) => {
   const creates = disposition !== v1.Disposition.OPEN;
   const account = await compound.client.account(current.export.principal);
   const { share } = current.export;
-  // Without its delegation, the locks that the client sends next would not have been held throughout.
-  if (delegation) await account.call({ handleState: { handle: account.handleOf(share, delegation.open) } });
   // Linux opens a known file by filehandle, but only by name once any OPEN of the mount has failed with NFS4ERR_INVAL.
   const claimed = name === null ? current.fileId : `${current.fileId}/${name}`;
   const delegationId = () => account.newHandleId(share, compound.requestId, "delegation");
@@ -139,9 +137,12 @@ export const open: Operation = async (compound, args, result) => {
     posix: creates ? await labelsOf(compound, current, settings) : null,
     unrecorded: true,
     nfsDelegationId:
-      !delegation && wantsDelegation(compound, share, claimed, want, !!writes) ? delegationId() : null,
+      !delegation && !writes && wantsDelegation(compound, share, claimed, want) ? delegationId() : null,
   };
-  const { reply, file } = await openOnce(compound, current, name, request).catch((thrown: unknown) => {
+  const opening = delegation
+    ? claim(compound, current, name, request, account.handleOf(share, delegation.open).persistent)
+    : openOnce(compound, current, name, request);
+  const { reply, file } = await opening.catch((thrown: unknown) => {
     throw disposition !== asked && nfsErrorOf(thrown)?.status === "NOENT" ? new NfsError("ROFS") : thrown;
   });
   const isNew = creates && reply.createAction === v1.CreateAction.CREATED;
@@ -160,11 +161,28 @@ export const open: Operation = async (compound, args, result) => {
   writeBitmap(result.u32(OPEN4_RESULT_LOCKTYPE_POSIX | OPEN4_RESULT_PRESERVE_UNLINKED | notifies), bits);
   if (!isNew) compound.client.opened.add(share, file.fileId, claimed);
   if (!reply.nfsDelegation) return writeNoDelegation(result, want);
-  writeDelegation(result, delegationId(), reply.nfsDelegation);
-  compound.client.recalls.changed();
+  writeDelegation(result, delegationId());
   // The client will not ask again, so it must not get a mode that was read before the grant.
   file.info = undefined;
 };
+
+/** Without its delegation, the locks that the client sends next would not have been held throughout. */
+async function claim(
+  compound: Compound,
+  current: ShareFile,
+  name: string | null,
+  request: v1.IOpenRequest,
+  claimedDelegation: Uint8Array,
+): Promise<{ reply: v1.IOpenReply; file: ShareFile }> {
+  const delegation = compound.server.state().nfsDelegation(claimedDelegation);
+  if (delegation === undefined || (name === null && delegation.fileId !== current.fileId))
+    throw new NfsError("BAD_STATEID");
+  const { share, path, fileId } = delegation;
+  const file = { export: current.export, fileId };
+  const open = { ...request, share, path, disposition: v1.Disposition.OPEN, claimedDelegation };
+  const reply = (await compound.change(file, (send) => send({ open, expected: { fileId } }))).open ?? {};
+  return { reply, file: { ...file, handle: reply.handle ?? undefined } };
+}
 
 async function openOnce(
   compound: Compound,

@@ -15,6 +15,11 @@ export class XdrReader {
     return this.at === this.bytes.length;
   }
 
+  /** Reads what follows, without moving this reader. */
+  ahead(): XdrReader {
+    return new XdrReader(this.bytes.subarray(this.at));
+  }
+
   u32(): number {
     return this.bytes.readUInt32BE(this.advance(4));
   }
