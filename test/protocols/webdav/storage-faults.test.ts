@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { request } from "node:http";
-import { connect } from "node:net";
+import { connect, type Socket } from "node:net";
 import { join } from "node:path";
 import type { Vfs } from "../../../src/vfs/api.js";
 import { fileError } from "../../../src/vfs/posix-errors.js";
@@ -19,6 +19,7 @@ const LIST = { headers: { depth: "1" } };
 describe("WebDAV when the storage refuses, fails or hangs", () => {
   let world: DavWorld;
   let node: DavNode;
+  let sockets: Socket[];
   /** Runs before each call of the storage. */
   let fault: (call: string, path: string) => void | Promise<void>;
 
@@ -43,6 +44,8 @@ describe("WebDAV when the storage refuses, fails or hangs", () => {
     fault = () => {};
     world = await DavWorld.startWith({ storage, ...options }, "n1");
     node = world.nodes[0] as DavNode;
+    sockets = [];
+    node.listener.on("connection", (socket) => sockets.push(socket));
     mkdirSync(join(world.share, "box"));
     writeFileSync(join(world.share, "box", "a"), "old");
     assert.equal((await to("GET", "box/a")).body, "old");
@@ -222,6 +225,14 @@ describe("WebDAV when the storage refuses, fails or hangs", () => {
     const ended = () =>
       until("the request has ended", 10_000, () => world.audited.some(({ action }) => action !== "read"));
 
+    /** Sends a PUT, whose connection times out once `waits` is true. */
+    async function putInVain(waits: () => boolean): Promise<Response> {
+      const put = to("PUT", "box/a", { body: "new" });
+      await until("it waits", 30_000, waits);
+      for (const socket of sockets) socket.emit("timeout");
+      return put;
+    }
+
     function gate() {
       let resolve = (): void => {};
       return { promise: new Promise<void>((open) => (resolve = open)), resolve };
@@ -246,9 +257,9 @@ describe("WebDAV when the storage refuses, fails or hangs", () => {
     }
 
     it("if it waits for another client", async () => {
-      await start({ silenceMs: 500 });
+      await start();
       const close = await cacheElsewhere();
-      assertUnavailable(await to("PUT", "box/a", { body: "new" }));
+      assertUnavailable(await putInVain(() => parked() > 0));
       assert.equal(parked(), 0);
       await close();
       await ended();
@@ -269,19 +280,21 @@ describe("WebDAV when the storage refuses, fails or hangs", () => {
     });
 
     it("if it waits for the storage before its change", async () => {
-      await start({ silenceMs: 500 });
+      await start();
       const hung = gate();
-      fault = () => hung.promise;
-      assertUnavailable(await to("PUT", "box/a", { body: "new" }).finally(hung.resolve));
+      let hangs = false;
+      fault = () => ((hangs = true), hung.promise);
+      assertUnavailable(await putInVain(() => hangs).finally(hung.resolve));
       await ended();
       assert.equal(content(), "old");
     });
 
     it("or else gets no response", async () => {
-      await start({ silenceMs: 500 });
+      await start();
       const hung = gate();
-      fault = () => ([...world.coordinator.state.effects()].length > 0 ? hung.promise : undefined);
-      const put = hurried(to("PUT", "box/a", { body: "new" })).finally(hung.resolve);
+      const hasIntent = () => [...world.coordinator.state.effects()].length > 0;
+      fault = () => (hasIntent() ? hung.promise : undefined);
+      const put = putInVain(hasIntent).finally(hung.resolve);
       await assert.rejects(put, { code: "ECONNRESET" });
       await ended();
     });
