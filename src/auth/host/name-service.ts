@@ -25,8 +25,7 @@ export class NameService {
     const [name = "", , uid, primary] = (await this.getent("passwd", user)).split(":");
     const ids = { uid: idOf(uid), gid: idOf(primary) };
     const groups = (await this.getent("initgroups", name)).slice(name.length).match(/\S+/g) ?? [];
-    // getgrouplist(3) reports no errors, but every account of a domain is in a group.
-    if (groups.length === 0 && /[\\@]/.test(user + name)) throw new Error("no groups found");
+    if (groups.length === 0 && /[\\@]/.test(user + name)) await this.checkNoGroups(name);
     if (sid !== "" && this.hasWinbind) await this.checkSid(user, sid);
     return { ...ids, gids: [...new Set([ids.gid, ...groups.map(idOf)])].sort((a, b) => a - b) };
   }
@@ -42,6 +41,15 @@ export class NameService {
     } catch {
       return null;
     }
+  }
+
+  /**
+   * getgrouplist(3) reports no errors, so an empty list may be an outage. With winbind it is one, since winbind lists the primary
+   * group too. SSSD does not, so its list counts if it still knows the user afterwards.
+   */
+  private async checkNoGroups(name: string): Promise<void> {
+    if (name.includes("\\") || (this.hasWinbind && !name.includes("@"))) throw new Error("no groups found");
+    await this.getent("passwd", name);
   }
 
   /** A ticket, or winbind's cache, may be older than a rename that has given the name to another person. */
