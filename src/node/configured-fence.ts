@@ -7,7 +7,8 @@ import type { Finding } from "./preflight/share.js";
 import { cephFence } from "../fence/ceph.js";
 import { layoutLines } from "../fence/colocation.js";
 import { glusterFence } from "../fence/gluster.js";
-import { remountProblem } from "../fence/mount-point.js";
+import { configuredMountPoint, remountProblem } from "../fence/mount-point.js";
+import { otherMountWarnings } from "../fence/other-mounts.js";
 import { type Run, runProgram } from "../fence/program.js";
 import type { StorageFence } from "../fence/storage-fence.js";
 
@@ -31,7 +32,12 @@ export async function checkRemount(config: NodeConfig): Promise<Finding[]> {
   if (!wantsRemounts(config)) return [];
   const problem = await remountProblem(runProgram);
   const text = problem || "systemd can mount the storage again";
-  return [{ check: "remount", result: problem === "" ? "ok" : "warn", text }];
+  const finding: Finding = { check: "remount", result: problem === "" ? "ok" : "warn", text };
+  const point = await configuredMountPoint();
+  if (point === "") return [finding];
+  const paths = config.shares.map(({ path }) => path);
+  const others = otherMountWarnings(await readFile("/proc/self/mountinfo", "utf8"), point, paths);
+  return [finding, ...others.map((each): Finding => ({ check: "remount", result: "warn", text: each }))];
 }
 
 /** The addresses or names of the cluster's hosts. */

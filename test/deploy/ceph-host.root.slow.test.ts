@@ -180,10 +180,24 @@ describe("holdfast install on an imitation of a host that runs Ceph", function (
     edit("/remount: false/d");
   });
 
+  it("orders the mount after the network and before the node, and names a mount that a fence would end too", () => {
+    const said = must(
+      `mkdir /mnt/backup; mount --bind /srv/holdfast /mnt/backup; ${HOLDFAST} install --remount-unit 2>&1; umount /mnt/backup`,
+    );
+    assert.match(said, /^warning: remount: a fence would also end \/mnt\/backup, .* noshare /m);
+    // systemd loads the units without running them.
+    const loaded =
+      must(`printf '[Mount]\\nWhat=ceph-fuse\\nWhere=/srv/holdfast\\nType=fuse.ceph-fuse\\n' >/run/systemd/system/srv-holdfast.mount
+      SYSTEMD_LOG_LEVEL=debug systemd-analyze verify --man=no srv-holdfast.mount 2>/dev/null || true`);
+    assert.match(loaded, /^\s+Before: holdfast.service /m);
+    assert.match(loaded, /^\s+After: network-online.target /m);
+    assert.doesNotMatch(loaded, /^\s+Before: local-fs.target /m);
+  });
+
   it("is undone by uninstall", () => {
     const said = must(`systemctl start holdfast-monitors.socket; ${HOLDFAST} uninstall`);
     assert.match(said, /ceph config rm mon mon_election_timeout/);
-    assert.equal(must("find /etc/systemd/system -name 'holdfast*'; test ! -e /etc/holdfast"), "");
+    assert.equal(must("find /etc/systemd/system -name '*holdfast*'; test ! -e /etc/holdfast"), "");
     assert.notEqual(shell("systemctl is-active holdfast-monitors.socket").status, 0);
   });
 });

@@ -14,7 +14,7 @@ import { HOST_CONTEXT } from "../context-file.js";
 import { type CliContext, usageError } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { inOurWords } from "../node-config.js";
-import { ETC, FENCE_KEYRING, MONITORS_UNITS, namedFiles, REMOUNT_UNITS, TLS, UNITS } from "./bundle.js";
+import { ETC, FENCE_KEYRING, MONITORS_UNITS, namedFiles, TLS, UNITS } from "./bundle.js";
 import { monitorFiles } from "./ceph-setup.js";
 import {
   type Account,
@@ -41,6 +41,7 @@ import {
   unitFile,
 } from "./installed-files.js";
 import { completeKeepalived, KEEPALIVED_CONF, vrrpPeers, vrrpWarnings } from "./keepalived.js";
+import { mountOrderFiles } from "./mount-order.js";
 import { NFS_RULE, NFS_UNIT } from "./nfs-rule.js";
 import { checked, type Site, siteSchema } from "./plan.js";
 import { remountFiles, remountService, warnOfRemounts } from "./remount-unit.js";
@@ -50,6 +51,7 @@ import { template } from "./template.js";
 import { attempt, interfaceFor, requirePorts, unfit } from "./this-host.js";
 import { keepOriginalKeepalived } from "./uninstall-keepalived.js";
 import { turnOff, unitFor } from "./units.js";
+import { vrrpRuleFiles } from "./vrrp-rules.js";
 
 /** Options of `holdfast install`. */
 export interface InstallOptions {
@@ -106,9 +108,7 @@ export async function install(context: CliContext, path: string, options: Instal
     ...files.changes,
     ...ofFence,
     ...settings.changes,
-    ...(writes(...[...UNITS, NFS_UNIT, ...MONITORS_UNITS, ...REMOUNT_UNITS].map(unitFile))
-      ? [systemctl("daemon-reload")]
-      : []),
+    ...(files.writesUnits ? [systemctl("daemon-reload")] : []),
     ...(config.nfs ? service(NFS_UNIT, writes(RULE, unitFile(NFS_UNIT)), "reload") : turnOff(NFS_UNIT)),
     ...(config.fence.ceph?.markDown
       ? service(MONITORS_UNIT, writes(unitFile(MONITORS_UNIT)))
@@ -189,10 +189,13 @@ function filesOf(bundle: Bundle, account: Account): InstalledFile[] {
       ? MONITORS_UNITS.map((unit) => text(unitFile(unit), unitFor(template(unit), account)))
       : []),
     ...remountFiles(config, site.mount, account),
+    ...mountOrderFiles(config),
     ...(config.nfs === undefined
       ? []
       : [text(RULE, textOf(NFS_RULE)), text(unitFile(NFS_UNIT), textOf(NFS_UNIT))]),
-    ...(site.virtualIp === undefined ? [] : [text(KEEPALIVED, keepalivedOf(bundle))]),
+    ...(site.virtualIp === undefined
+      ? []
+      : [text(KEEPALIVED, keepalivedOf(bundle)), ...vrrpRuleFiles(keepalivedOf(bundle))]),
   ];
 }
 

@@ -1,4 +1,4 @@
-import { readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { HOST_CONTEXT } from "../context-file.js";
 import { ETC, FENCE_KEYRING, MONITORS_UNITS, REMOUNT_UNITS, TLS, UNITS } from "./bundle.js";
 import { type Change, file, type WantedFile } from "./changes.js";
@@ -9,8 +9,13 @@ import { WRITTEN_BY_INIT } from "./template.js";
 import { unfit } from "./this-host.js";
 
 export const unitFile = (unit: string): string => `/etc/systemd/system/${unit}`;
+/** What `install` adds to a unit that is not Holdfast's. */
+export const dropInFile = (unit: string): string => unitFile(`${unit}.d/holdfast.conf`);
+export const isDropIn = (path: string): boolean => /^\/etc\/systemd\/system\/[^/]+\.d\/[^/]+$/.test(path);
 export const CONFIG = `${ETC}/node.yaml`;
 export const RULE = `${ETC}/${NFS_RULE}`;
+export const VRRP_RULES = `${ETC}/vrrp.nft`;
+export const WRITTEN_BY_INSTALL = "# Written by holdfast install.\n";
 export const CHECKSUMS = `${ETC}/checksums`;
 export const KEEPALIVED = "/etc/keepalived/keepalived.conf";
 export const KEEPALIVED_UNIT = "keepalived.service";
@@ -23,7 +28,13 @@ export const GLUSTERD_DROP_IN = unitFile("glusterd.service.d/holdfast-socket.con
 export function installedPaths(checksums: Checksums): string[] {
   const units = [NFS_UNIT, ...MONITORS_UNITS, ...REMOUNT_UNITS, ...UNITS].map(unitFile);
   const inEtc = [...Object.values(TLS), FENCE_KEYRING].map((name) => `${ETC}/${name}`);
-  const others = [...checksums.names, ...inEtc, CONFIG, HOST_CONTEXT, RULE, KEEPALIVED, GLUSTERD_DROP_IN];
+  const dropIns = readdirSync(unitFile(""), { withFileTypes: true })
+    .flatMap((entry) =>
+      entry.isDirectory() && entry.name.endsWith(".d") ? dropInFile(entry.name.slice(0, -2)) : [],
+    )
+    .filter((path) => contentOf(path)?.includes(WRITTEN_BY_INSTALL));
+  const named = [CONFIG, HOST_CONTEXT, RULE, VRRP_RULES, KEEPALIVED, GLUSTERD_DROP_IN];
+  const others = [...checksums.names, ...inEtc, ...named, ...dropIns];
   return [...new Set(others.filter((path) => !units.includes(path))), ...units];
 }
 
@@ -84,6 +95,8 @@ export function fileChanges(wanted: readonly InstalledFile[]) {
     changes,
     differences,
     refusal: foreign.length === 0 ? undefined : rejection,
+    /** systemd has to read its units again. */
+    writesUnits: written.some((path) => path.startsWith(unitFile(""))),
     writes: (...paths: string[]) => paths.some((path) => written.includes(path)),
   };
 }

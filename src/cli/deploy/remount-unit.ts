@@ -1,9 +1,8 @@
 /** Installs the root unit through which a node mounts its storage again. */
 import { existsSync, readFileSync } from "node:fs";
-import { MOUNT_POINT_FILE, REMOUNT_UNIT, remountProblem } from "../../fence/mount-point.js";
-import { runProgram } from "../../fence/program.js";
+import { MOUNT_POINT_FILE, REMOUNT_UNIT } from "../../fence/mount-point.js";
 import { checkConfig, type NodeConfig } from "../../node/config.js";
-import { wantsRemounts } from "../../node/configured-fence.js";
+import { checkRemount, wantsRemounts } from "../../node/configured-fence.js";
 import { readYamlFile } from "../../node/yaml-file.js";
 import { packagePath } from "../../runtime/package-path.js";
 import type { CliContext } from "../context.js";
@@ -12,8 +11,9 @@ import { inOurWords } from "../node-config.js";
 import { ETC, REMOUNT_UNITS, UNITS } from "./bundle.js";
 import { type Account, applyAll, type Change, service, systemctl } from "./changes.js";
 import { CONFIG, contentOf, fileChanges, type InstalledFile, unitFile } from "./installed-files.js";
+import { mountOrderFiles, storageMountOf } from "./mount-order.js";
 import { lineOf, template } from "./template.js";
-import { attempt, STORAGE_LIMIT, unfit } from "./this-host.js";
+import { attempt, unfit } from "./this-host.js";
 import { turnOff, unitFor } from "./units.js";
 
 /** The units, their script, and the file that names the mount point of the directory `storage`. */
@@ -46,7 +46,8 @@ export async function installRemountUnit(
   const config = await inOurWords(async () => checkConfig(readYamlFile(CONFIG, "correct it"), ETC));
   const idOf = (flag: string) => Number(attempt(["id", flag, name]).stdout);
   const storage = config.shareRoots?.[0] ?? config.shares[0]?.path ?? "/";
-  const files = fileChanges(remountFiles(config, storage, { name, uid: idOf("-u"), gid: idOf("-g") }));
+  const account = { name, uid: idOf("-u"), gid: idOf("-g") };
+  const files = fileChanges([...remountFiles(config, storage, account), ...mountOrderFiles(config)]);
   for (const line of files.differences) context.out(line);
   if (files.refusal !== undefined && !overwrite && !dryRun) throw files.refusal;
   const reload = files.changes.length > 0 ? [systemctl("daemon-reload")] : [];
@@ -59,16 +60,9 @@ export async function installRemountUnit(
 }
 
 export async function warnOfRemounts(context: CliContext, config: NodeConfig): Promise<void> {
-  const problem = wantsRemounts(config) ? await remountProblem(runProgram) : "";
-  if (problem !== "") context.say(`warning: remount: ${problem}`);
+  for (const { result, text } of await checkRemount(config))
+    if (result === "warn") context.say(`warning: remount: ${text}`);
 }
 
-function mountPointOf(path: string): string {
-  const { ok, stdout } = attempt(
-    ["findmnt", "--json", "--output=TARGET,FSTYPE", "--target", path],
-    STORAGE_LIMIT,
-  );
-  const mounts = ok ? (JSON.parse(stdout) as { filesystems: { target: string; fstype: string }[] }) : null;
-  // A path whose storage is away at present is taken for the mount point itself.
-  return mounts?.filesystems.find(({ fstype }) => /ceph|glusterfs/.test(fstype))?.target ?? path;
-}
+/** A path whose storage is away at present is taken for the mount point itself. */
+const mountPointOf = (path: string): string => storageMountOf(path)?.target ?? path;

@@ -15,6 +15,7 @@ import {
   contentOf,
   GLUSTERD_DROP_IN,
   installedPaths,
+  isDropIn,
   isFromBundle,
   KEEPALIVED,
   KEEPALIVED_UNIT,
@@ -167,7 +168,7 @@ function unusedDirectory(): string {
 function emptiedBy(files: readonly string[]): string[] {
   const above = (path: string): string[] => {
     const parent = dirname(path);
-    return isWithin(ETC, parent) || path === GLUSTERD_DROP_IN ? [parent, ...above(parent)] : [];
+    return isWithin(ETC, parent) || isDropIn(path) ? [parent, ...above(parent)] : [];
   };
   const emptied: string[] = [];
   for (const directory of [...new Set(files.flatMap(above))].toSorted((a, b) => b.length - a.length))
