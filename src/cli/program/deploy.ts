@@ -50,11 +50,15 @@ export function addDeploy(program: Command): void {
     does: "Write a bundle for each host of a new cluster: configuration, certificates, units",
     examples: [
       "holdfast init --host n1=10.77.0.1 --host n2=10.77.0.2 --host n3=10.77.0.3 --storage ceph --share demo --vip 10.77.0.10",
+      "holdfast init --host n1=10.77.0.1 --host n2=10.77.0.2 --host n3=10.77.0.3",
       "holdfast init --refresh",
     ],
   })
     .option("--host <host>", "NAME=IP, NAME=HOSTNAME or HOSTNAME; repeat for each", collect)
-    .option("--storage <kind>", "ceph, gluster, nfs, other, or for one host local")
+    .option(
+      "--storage <kind>",
+      "ceph, gluster, nfs, other, or for one host local (default: none, for coordinators alone)",
+    )
     .option("--mount <directory>", "where every host mounts the storage", "/srv/holdfast")
     .option(
       "--share <name[=path]>",
