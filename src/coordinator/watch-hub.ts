@@ -1,5 +1,6 @@
 import type { Scheduler } from "../runtime/api.js";
 import type { v1 } from "../wire/index.js";
+import { limits } from "../wire/limits.js";
 import type { CoordinatorConfig } from "./config.js";
 
 /** What a watch wants to see. */
@@ -199,14 +200,25 @@ export class Watch {
       this.send({ resync: true, progressRevision: this.head().revision });
       return;
     }
-    const events = this.queue;
-    if (events.length === 0) return;
-    this.queue = [];
-    this.send({ events, progressRevision: events[events.length - 1]?.revision ?? 0 });
+    while (this.queue.length > 0 && !this.blocked) {
+      const events = this.queue.splice(0, messageLength(this.queue));
+      this.send({ events, progressRevision: events[events.length - 1]?.revision ?? 0 });
+    }
   }
 
   close(): void {
     this.closed = true;
     this.queue = [];
   }
+}
+
+/** How many events go into one message: whole revisions, until the states of their keys would approach a message's limit. */
+function messageLength(events: readonly v1.IEvent[]): number {
+  let bytes = 0;
+  const end = events.findIndex(({ revision, key, effect }, i) => {
+    if (bytes >= limits.keyBytesPerEntry && revision !== events[i - 1]?.revision) return true;
+    bytes += (key?.state?.length ?? 0) + (effect?.description?.length ?? 0);
+    return false;
+  });
+  return end < 0 ? events.length : end;
 }

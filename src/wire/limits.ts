@@ -130,6 +130,8 @@ export const limits = {
   takeoverSessionsWanted: 100,
   /** Resume keys that move, or are recalled, in one entry. It is part of what the log means. */
   keysPerEntryMax: 500,
+  /** The same in bytes of their states and intents, which go to disk and into one message of each watch. */
+  keyBytesPerEntry: 1024 * 1024,
   /** Work on the network that takes longer is announced again. */
   takeoverPauseMsMax: 24 * 3_600_000,
   /** Failover and operation records kept. */

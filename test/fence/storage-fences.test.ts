@@ -284,6 +284,13 @@ describe("a built-in fence", () => {
     await assert.rejects(evict({ n1: "f/1", n2: "f/1" }), /cannot distinguish n1 from n2/);
   });
 
+  it("spares a foreign file server, whose keys would otherwise never move", async () => {
+    const node = { name: "kv-a", foreign: true, shares: [], labels: {} };
+    const state = { nodes: () => [node], node: () => node } as unknown as StateView;
+    const storage = { kind: "ceph", evict: () => assert.fail("it was evicted") } as unknown as StorageFence;
+    assert.match(await new Evictions(storage, () => state).fence("kv-a", 1), /not fenced/);
+  });
+
   it("excludes the other fences that run a program", () => {
     assert.equal(fenceSchema.safeParse({ ceph: {} }).data?.ceph?.user, "holdfast-fence");
     assert.match(fenceSchema.safeParse({ ceph: {}, command: ["x"] }).error?.message ?? "", /only one of/);

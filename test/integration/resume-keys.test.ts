@@ -145,6 +145,18 @@ describe("resume keys on three nodes", function () {
     assert.match(await must("explain", "key", `${group}/0`), /is recalled by.*moved from.*owned\s+by/s);
   });
 
+  it("reach their heir with their states, though all of those exceed one message", async () => {
+    const gained = new Map<string, number>();
+    const keys = server("a");
+    await server("b", { onGain: ({ key, state }) => gained.set(key ?? "", state?.length ?? 0) }).register();
+    const state = Buffer.alloc(limits.keyStateBytesMax);
+    const count = (3 * limits.messageBytesMax) / state.length;
+    for (let i = 0; i < count; i++) await keys.claim(`${group}/${i}`, state);
+    await keys.leave();
+    await until("all gains are told", WITHIN_MS, () => gained.size >= count);
+    assert.deepEqual(new Set(gained.values()), new Set([state.length]));
+  });
+
   it("move only when the request in flight has ended", async () => {
     const [a, b] = [server("a", { resolve: () => undefined }), server("b", { resolve: () => undefined })];
     let finish: ((response: string) => void) | undefined;

@@ -232,6 +232,15 @@ describe("the many keys of a dead server", () => {
     assert.deepEqual([keys, to], [MANY, ["s2", "s3"]]);
   });
 
+  it("move in smaller slices if their states are large", () => {
+    const world = servers("s1", "s2");
+    const state = new Uint8Array(limits.keyStateBytesMax);
+    const slice = limits.keyBytesPerEntry / state.length;
+    for (let i = 0; i < 3 * slice; i++) world.ok(claim("s1", 0, { key: `k${i}`, state }));
+    world.kill("s1");
+    assert.deepEqual([keysOf(world, "s2"), slices(world), keysOf(world, "s2")], [slice, 2, 3 * slice]);
+  });
+
   it("follow its next incarnation in slices", () => {
     const world = servers("s1", "s2");
     claimMany(world);

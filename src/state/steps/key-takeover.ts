@@ -38,15 +38,20 @@ export function reownKeys(tx: Tx, node: NodeRow, heirs: Set<string>): number {
 
 /**
  * Each orphaned key goes where an operator wants it, or to the node's next incarnation, or to a peer. Returns the heir of each
- * that went in one of the last two ways. Without any heir its timeout starts.
+ * that went in one of the last two ways. Without any heir its timeout starts. Large states end the slice early.
  */
 export function bequeath(tx: Tx, node: NodeRow, keys: readonly KeyRow[]): NodeRow[] {
   const { store } = tx;
   const operations = keyOperations(store);
   const candidates = keyCandidates(store, node);
   const heirs: NodeRow[] = [];
+  let bytes = 0;
   for (const key of keys) {
+    if (bytes >= limits.keyBytesPerEntry) break;
     if (key.owner !== node.r.name || !isOrphaned(store, key)) continue;
+    bytes += store.effects
+      .ofKey(key.key)
+      .reduce((sum, { r }) => sum + r.description.length, key.state.length);
     const transfer = transferOf(store, operations, key);
     const heir = node.up ? node : placeText(candidates, key.key);
     if (transfer !== null) transferKey(tx, key, transfer);
