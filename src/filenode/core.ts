@@ -18,6 +18,8 @@ import { EffectRuns } from "./effects/table.js";
 import type { KnownWorkspaces } from "./effects/workspace.js";
 import { DeferredCommands } from "./commit/queue.js";
 import { Delegations } from "./commit/delegations.js";
+import { emptyFiles } from "../vfs/empty-files.js";
+import { BUILT_IN_SHARE } from "../wire/named-locks.js";
 import { KernelGate } from "../vfs/kernel-gate.js";
 import { Listings } from "./files/listings.js";
 import { OpenFiles } from "./files/open-file.js";
@@ -160,9 +162,14 @@ export class NodeCore {
     return owner === this.node && ownerIncarnation === this.options.lease.incarnation;
   }
 
-  /** The share's file system; throws UNKNOWN_SHARE. */
+  /** The share's file system, if this node serves it. */
+  findVfs(share: string): Vfs | undefined {
+    return share === BUILT_IN_SHARE ? emptyFiles : this.options.shares.get(share);
+  }
+
+  /** The same; throws UNKNOWN_SHARE. */
   vfs(share: string): Vfs {
-    const vfs = this.options.shares.get(share);
+    const vfs = this.findVfs(share);
     if (vfs !== undefined) return vfs;
     const known = [...this.options.shares.keys()].join(", ");
     throw new HoldfastError(ErrorCode.UNKNOWN_SHARE, `no share ${JSON.stringify(share)} on ${this.node}`, {

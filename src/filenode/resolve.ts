@@ -259,7 +259,7 @@ export function closeDirectories({ directories }: Caller): void {
 
 /** For calls that name no file: free space, discarding staged content. */
 export function resolveShare(core: NodeCore, identity: Identity, share: string, use: Use): Vfs {
-  if (!core.options.shares.has(share)) throw unknownShare(core, identity, share);
+  if (core.findVfs(share) === undefined) throw unknownShare(core, identity, share);
   checkShareRight(core, identity, share, use);
   return core.vfs(share);
 }

@@ -80,6 +80,7 @@ function grpcFileService({
     forwarder,
   });
   grpc.add({ name: "FileService", definition: services.FileService, handlers: service.handlers });
+  grpc.add({ name: "Locks", definition: services.Locks, handlers: service.lockHandlers });
   return {
     name: "grpc",
     start: async () => {},

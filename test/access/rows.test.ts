@@ -31,7 +31,13 @@ describe("the authorization table", () => {
   it("has a row for each log command, query, file request, field of an open and SMB command", () => {
     same(COMMANDS, fieldsOf("Command"));
     same(QUERIES, fieldsOf("StateQuery"), ["stale"]);
-    same(FILE_REQUESTS, fieldsOf("FileRequest"), ["id", "context", "deadlineMs", "expected"]);
+    same(FILE_REQUESTS, fieldsOf("FileRequest"), [
+      "id",
+      "context",
+      "deadlineMs",
+      "expected",
+      "silenceLimitMs",
+    ]);
     same(OPEN_FIELDS, fieldsOf("OpenRequest"));
     same(SMB_COMMANDS, [...COMMAND_NAMES.values()]);
   });

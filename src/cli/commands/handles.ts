@@ -1,7 +1,7 @@
 import { access } from "../../wire/access.js";
 import type { Decoded } from "../../wire/decoded.js";
 import { v1 } from "../../wire/index.js";
-import { pages } from "../../admin/ask.js";
+import { askAny, pages } from "../../admin/ask.js";
 import { isAdvisory, isToEnd, userOf } from "../../admin/records.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
@@ -9,6 +9,7 @@ import { duration, hex, num } from "../../wire/format.js";
 import { type Column, figure, printListing } from "../output.js";
 import { leaseText } from "../../wire/lease-state.js";
 import { enumName, listRequest, type ListFilters } from "./filters.js";
+import { type Waiter, waitersCell, waitersFor } from "./lock-waiters.js";
 import { sessionState } from "./sessions.js";
 
 type HandleRow = ReturnType<typeof handleRow>;
@@ -124,7 +125,7 @@ function leaseCell(lease: Decoded<v1.ILeaseRecord>): string {
   return lease.breaking === true ? `${letters} breaking` : letters;
 }
 
-type LockRow = ReturnType<typeof lockRow>;
+type LockRow = ReturnType<typeof lockRow> & { readonly waiters: readonly Waiter[] };
 
 const LOCK_COLUMNS: readonly Column<LockRow>[] = [
   { title: "CLIENT", long: true, show: (row) => row.client },
@@ -143,19 +144,30 @@ const LOCK_COLUMNS: readonly Column<LockRow>[] = [
   { title: "FILE", text: true, show: (row) => row.file },
 ];
 
+/** Only the last column of a table can wrap. */
+const WITH_WAITERS: readonly Column<LockRow>[] = [
+  ...LOCK_COLUMNS.map((column) => ({ ...column, text: false })),
+  { title: "WAITING", text: true, show: (row) => waitersCell(row.waiters) },
+];
+
 /** `holdfast locks`: byte-range locks. Offsets are text in JSON: they use all 64 bits. */
 export async function locks(context: CliContext, filters: ListFilters): Promise<number> {
   const rows: LockRow[] = [];
   let revision = 0;
+  const { waits } = await askAny(context, "ListWaits", listRequest(context, {}));
   for await (const reply of pages(context, "ListLocks", listRequest(context, filters))) {
     revision = reply.revision;
     const sessionOf = new Map(reply.sessions.map((session) => [session.id, session]));
     for (const handle of reply.handles)
-      for (const lock of handle.locks) rows.push(lockRow(lock, handle, sessionOf.get(handle.sessionId)));
+      for (const lock of handle.locks)
+        rows.push({
+          ...lockRow(lock, handle, sessionOf.get(handle.sessionId)),
+          waiters: waitersFor(lock, handle, waits),
+        });
   }
   printListing(context, {
     kind: "LockList",
-    columns: LOCK_COLUMNS,
+    columns: rows.some(({ waiters }) => waiters.length > 0) ? WITH_WAITERS : LOCK_COLUMNS,
     rows,
     extra: { revision },
     empty: "no locks",

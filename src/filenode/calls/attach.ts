@@ -178,7 +178,7 @@ export function lockShareFor(
   { ingress }: Pick<PeerInfo, "ingress">,
 ): string {
   const { lockShare } = core.options.cluster();
-  if (core.options.shares.has(lockShare)) return lockShare;
+  if (core.findVfs(lockShare) !== undefined) return lockShare;
   const [first] = listedShares(core, core.identityOf(session), ingress).sort();
   return first ?? (core.has("namedLocks") ? BUILT_IN_SHARE : "");
 }

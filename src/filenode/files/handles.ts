@@ -24,7 +24,7 @@ export function takeHandle(core: NodeCore, session: OwnedSession, result: v1.ICo
   const record = open?.handle;
   if (!record || open.status !== v1.OpenResult.Status.DONE || (result.revision ?? 0) < core.revision) return;
   const key = idKey(record.id);
-  const vfs = core.options.shares.get(record.share ?? "");
+  const vfs = core.findVfs(record.share ?? "");
   if (vfs === undefined || session.gone || session.closesInFlight.has(key)) return;
   let handle = session.handles.get(key);
   if (handle !== undefined && handle.record.fileId === record.fileId) setRecord(handle, record);
