@@ -165,6 +165,8 @@ const FEATURES = {
   fileTokens: 13,
   /** NFS delegations are for reading, and belong to a file. Their holder's open for writing recalls them, and a recall is timed. */
   nfsRecalls: 13,
+  /** A put gives a restored file its owner, mode and times. */
+  restoringPuts: 13,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

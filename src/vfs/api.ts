@@ -31,6 +31,8 @@ export interface VfsStat {
     /** The uids that own this link and the others on its way. */
     readonly owners?: readonly number[];
   } | null;
+  /** Of the root of a snapshot: what the storage calls that. */
+  readonly snapshotName?: string | undefined;
   /** See `StatOptions.withDescriptor`. Null: it has none. Absent: it was not read. */
   readonly descriptor?: Uint8Array | null;
   /** See `StatOptions.posix`. */

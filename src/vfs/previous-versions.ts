@@ -105,7 +105,10 @@ function snapshotsVfs(vfs: Vfs, snapshots: Snapshots, open: OpenSnapshots): Vfs 
       if (path !== SNAPSHOTS)
         return (await routed.statAll(path, entries, options)).map((each) => inSnapshot(path, each));
       const stats = [];
-      for (const token of entries) stats.push(await stat(`${path}/${token}`, options));
+      for (const token of entries) {
+        const root = await stat(`${path}/${token}`, options);
+        stats.push(root && { ...root, snapshotName: snapshots.nameOf(token) });
+      }
       return stats;
     },
     async open(path, options) {

@@ -24,7 +24,8 @@ export class Snapshots {
   readonly pattern: SnapshotPattern;
   /** Why the last listing showed less than an operator would expect; empty if it did not. */
   problem = "";
-  private roots = new Map<string, string>();
+  /** By token. */
+  private roots = new Map<string, { readonly name: string; readonly root: string }>();
 
   /** `setting`: the share's `snapshots`. */
   constructor(
@@ -50,7 +51,7 @@ export class Snapshots {
     const all = entries.flatMap((entry) => (entry.isDirectory() ? [entry.name] : []));
     const matching = all.filter((name) => matchesName(pattern, name));
     const own = await this.withoutForeign(matching);
-    const roots = new Map<string, string>();
+    const roots: typeof this.roots = new Map();
     for (const name of own) {
       const path = join(real, name);
       const ms =
@@ -58,7 +59,8 @@ export class Snapshots {
         timeInName(name) ||
         (await snapperTime(path)) ||
         (await cephTime(path));
-      if (!Number.isNaN(ms)) roots.set(snapshotToken(ms), join(path, below).replace(/\/$/, ""));
+      if (!Number.isNaN(ms))
+        roots.set(snapshotToken(ms), { name, root: join(path, below).replace(/\/$/, "") });
     }
     if (own.length < matching.length && hasBareName(pattern))
       this.problem = `${directory} has snapshots of other directories, which are left out by their names alone: write ${join(directory, basename(this.root))}_*, or as this share's are named`;
@@ -69,10 +71,15 @@ export class Snapshots {
     return [...roots.keys()];
   }
 
+  /** What the storage calls a snapshot of the last listing. */
+  nameOf(token: string): string | undefined {
+    return this.roots.get(token)?.name;
+  }
+
   /** A path without symbolic links. Null: there is no such snapshot, or the share did not exist then. */
   async rootOf(token: string): Promise<string | null> {
     if (!this.roots.has(token)) await this.list();
-    const root = this.roots.get(token);
+    const root = this.roots.get(token)?.root;
     return root !== undefined && (await isDirectory(root)) ? trustedPath(root).catch(() => null) : null;
   }
 

@@ -65,12 +65,12 @@ describe("an operator's commands for files", function () {
     }
   };
   /** The nodes' own directory changes all the time. */
-  const snapshot = async (share: string) => {
+  const snapshot = async (share: string, prefix = "") => {
     const name = `@GMT-2026.01.${10 + snapshots++}-00.00.00`;
     const copy = node.mkdir("copy");
     const names = readdirSync(stored(share)).filter((each) => each !== ".holdfast");
     execFileSync("cp", ["-a", ...names, copy], { cwd: stored(share) });
-    renameSync(copy, stored(`${share}-snapshots/${name}`));
+    renameSync(copy, stored(`${share}-snapshots/${prefix}${name}`));
     await until("the snapshot is listed", WITHIN_MS, async () => {
       for await (const each of tree.session.list(`${share}:/.holdfast-snapshots`))
         if (each.name === name) return true;
@@ -330,16 +330,32 @@ describe("an operator's commands for files", function () {
     assert.equal(await shown("home:/m/plan"), "2001:3000 644");
   });
 
-  it("restore beside a directory that has a temporary name", async () => {
-    const names = Array.from({ length: 3 }, (_, i) => `f${i + 10}`);
+  it("restore a small file by one change, beside any name, from a snapshot by the storage's name", async () => {
+    const names = Array.from({ length: 40 }, (_, i) => `f${i + 10}`);
     write(...names.map((name) => `plain/n/${name}`));
-    await snapshot("plain");
+    const name = await snapshot("plain", "nightly-");
+    rmSync(stored("plain/n"), { recursive: true });
+    node.mkdir("plain/n");
+    let changes = 0;
+    await restore(
+      watched(() => changes++),
+      "plain:/n",
+      { snapshot: `nightly-${name}` },
+    );
+    assert.equal(changes, names.length);
+    const [before, after] = [`plain:/.holdfast-snapshots/${name}`, "plain:"].map(async (top) => {
+      const { createdMs, createdTicks, modifiedMs, modifiedTicks } = (await tree.find(`${top}/n/f10`)).info;
+      return [createdMs, createdTicks, modifiedMs, modifiedTicks];
+    });
+    assert.deepEqual(await after, await before);
     const temporary = `.restoring-${createHash("sha256").update("f10").digest("hex").slice(0, 16)}`;
     node.mkdir(`plain/n/${temporary}/inside`);
     assert.deepEqual((await restore(tree, "plain:/n", { replace: true })).skipped, []);
     assert.deepEqual(readdirSync(stored("plain/n")), [temporary, ...names]);
     for (const each of names)
       assert.equal(readFileSync(stored(`plain/n/${each}`), "utf8"), `plain/n/${each}`);
+    const put = { share: "plain", path: "n/hers", onlyNew: true, restored: { posix: { uid: 0 } } };
+    await assert.rejects((await node.session()).must({ put }), /only an operator's/);
   });
 
   it("read no hole, and can be cancelled within a file", async () => {

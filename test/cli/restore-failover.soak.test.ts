@@ -31,7 +31,7 @@ describe("a restore from a snapshot", function () {
     let placed = 0;
     const tree = new (class extends OperatorTree {
       override async change(request: v1.IFileRequest) {
-        const kills = request.rename && ++placed === 17;
+        const kills = (request.rename ?? request.put) && ++placed === 17;
         return (await Promise.all([super.change(request), kills && cluster.kill(session.owner)]))[0];
       }
     })(session);

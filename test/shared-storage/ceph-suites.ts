@@ -1,15 +1,25 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { Prng } from "../../src/testing/sim/prng.js";
+import { markTree } from "../../src/vfs/shares/protection.js";
+import { quoted } from "../../src/wire/shell.js";
+import { guide, linesOf } from "../cli/backup-guide.js";
+import { makeTree, survey } from "../cli/backup-tree.js";
 import { type Lab, PASSWORD } from "../lab/lab.js";
 import { sambaConfig } from "../protocols/smb/samba.js";
-import { itInSoak } from "../soak.js";
+import { itInSoak, seedOr } from "../soak.js";
 
 const WITHIN_MS = 300_000;
 
 /** What the lab of `cephSuiteCases` needs. */
 export const SUITE_SHARES = [{ name: "demo" }, { name: "office", streams: true, snapshots: ".snap" }];
-export const SUITE_PROGRAMS = { litmus: "litmus", smbtorture: "samba-testsuite" };
+export const SUITE_PROGRAMS = {
+  litmus: "litmus",
+  smbtorture: "samba-testsuite",
+  restic: "restic",
+  rsync: "rsync",
+};
 
 /** Runs protocol test suites on CephFS. They take a failover for a fault, so they come before the lab's first one. */
 export function cephSuiteCases(lab: () => Lab): void {
@@ -82,5 +92,46 @@ export function cephSuiteCases(lab: () => Lab): void {
     assert.ok(listed.stdout.includes(token), listed.stdout + listed.stderr);
     const got = await files("cat", `office:/.holdfast-snapshots/${token}/plan`);
     assert.equal(got.stdout, "old text", got.stderr);
+    const restored = await files(
+      "restore",
+      "office:/plan",
+      "--snapshot",
+      "before the upgrade",
+      "--as",
+      "old",
+    );
+    assert.equal((await files("cat", "office:/old")).stdout, "old text", restored.stderr);
   });
+
+  for (const tool of ["cp", "rsync", "tar", "restic"])
+    (["tar", "restic"].includes(tool) ? it : itInSoak)(
+      `the guide to backups restores a share from a snapshot by ${tool}`,
+      async () => {
+        const local = mkdtempSync(join(lab().directory, "backup-"));
+        const [original, top] = [join(local, "original"), join(lab().mountPoint, `backup-${tool}`)];
+        mkdirSync(original);
+        await makeTree(original, "modes", Prng.fromSeed(seedOr(1)), 5);
+        await markTree(original, "modes", { name: "test" });
+        const script = `holdfast() { ${lab().holdfast.map(quoted).join(" ")} "$@"; }
+        share=${top}/home snapshot=${top}/home/.snap/nightly backup=${local} work=${top}/work
+        export RESTIC_REPOSITORY=${local}/restic RESTIC_CACHE_DIR=${local}/cache RESTIC_PASSWORD=secret
+        mkdir ${top}; cp -a ${original} $share; mkdir $snapshot; rm -r $share/anna/thesis
+        ${tool === "restic" ? "restic init" : ""}
+        ${[/^mkdir /, linesOf(tool), /^holdfast import/, /^mv /].map(guide).join("\n")}
+        ls $work/damaged/anna/thesis/a.file $work/damaged/.snap/nightly
+        test -z "$(ls $share/.snap)"
+        holdfast import backup anna/notes --from $work/damaged/.snap/nightly --into $share --as anna/again --apply
+        rm $share/anna/again
+        ${guide(/^rmdir /)}
+        test ! -e $work/damaged
+        cp -a $share ${local}/restored; rm -r ${top}`;
+        const { code, stderr } = await lab().nodes[0].host.run(["sh", "-ec", script], {
+          timeoutMs: WITHIN_MS,
+        });
+        assert.deepEqual([code, stderr.replace(/^.*socket ignored\n/gm, "")], [0, ""]);
+        const filesOf = async (root: string) =>
+          Object.entries(await survey(root, "modes")).filter(([path]) => !path.endsWith(".socket"));
+        assert.deepEqual(await filesOf(join(local, "restored")), await filesOf(original));
+      },
+    );
 }

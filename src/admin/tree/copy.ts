@@ -52,7 +52,7 @@ export function isSpecial({ info: { posix } }: Found): boolean {
   return !!(posix?.symlink || posix?.fifo || posix?.socket);
 }
 
-function creationOf({ info }: Found): v1.IFileTime {
+export function creationOf({ info }: Found): v1.IFileTime {
   return {
     ms: info.createdMs ?? 0,
     beforeEpochMs: info.createdBeforeEpochMs ?? 0,
@@ -61,7 +61,7 @@ function creationOf({ info }: Found): v1.IFileTime {
 }
 
 /** A create keeps the mark of automatic inheritance only if it asks for that. */
-function encodedForCreate(descriptor: Descriptor): Uint8Array {
+export function encodedForCreate(descriptor: Descriptor): Uint8Array {
   return encodeDescriptor({ ...descriptor, control: descriptor.control | Control.AUTO_INHERIT_REQ });
 }
 

@@ -16,6 +16,7 @@ import {
   type Permissions,
   RestoreRule,
 } from "./restore-rule.js";
+import { fetchSmallFiles, putSmallFile, type SmallFile } from "./small-files.js";
 import {
   type Found,
   idOf,
@@ -31,7 +32,7 @@ import {
 } from "./tree.js";
 
 export interface RestoreOptions {
-  /** Its name in `.holdfast-snapshots`. Default: the newest that has the file. */
+  /** Its name in `.holdfast-snapshots`, or on the storage. Default: the newest that has the file. */
   readonly snapshot?: string;
   /** Another name in the same directory. Elsewhere a file would lose the protection of the directories above it. */
   readonly as?: string;
@@ -111,7 +112,7 @@ async function findInSnapshots(
     throw notNow(`share ${share} lacks the setting snapshots`, "see docs/clients/streams-and-snapshots.md");
   const names: string[] = [];
   for await (const { info } of tree.list(all))
-    if (named === undefined || info.name === named) names.push(info.name ?? "");
+    if (named === undefined || [info.name, info.snapshotName].includes(named)) names.push(info.name ?? "");
   const { OBJECT_NAME_NOT_FOUND, OBJECT_PATH_NOT_FOUND, NOT_A_DIRECTORY, ACCESS_DENIED } = ErrorCode;
   for (const name of names.sort().reverse()) {
     // A path through a symbolic link is denied.
@@ -146,6 +147,7 @@ interface Wanted {
   readonly original: Found | undefined;
   /** An entry has its temporary name. */
   readonly hasLeftover: boolean;
+  readonly small?: SmallFile | undefined;
 }
 
 /** It is the same in each run, so that one removes what an earlier one has left. */
@@ -204,11 +206,13 @@ class RestoreWalk {
   }
 
   /** With a few calls for all entries of a group. */
-  private async lookUp({ target, original }: Level, group: readonly Found[]): Promise<Wanted[]> {
+  private async lookUp({ source, target, original }: Level, group: readonly Found[]): Promise<Wanted[]> {
     const { tree } = this;
     const names = group.map(({ path }) => baseName(path));
     const present = await tree.findAllIn(target, [...names, ...names.map(temporaryFor)]);
     const originals = original && (await tree.findAllIn(original, names));
+    const needed = group.filter(({ path }) => this.replaces || !present.has(baseName(path)));
+    const small = await fetchSmallFiles(tree, source, needed);
     return group.map((entry) => {
       const name = baseName(entry.path);
       return {
@@ -217,13 +221,14 @@ class RestoreWalk {
         present: present.get(name),
         original: originals?.get(name),
         hasLeftover: present.has(temporaryFor(name)),
+        small: small.get(entry),
       };
     });
   }
 
   private async visit(level: Level, wanted: Wanted): Promise<void> {
     const { tree, rule, counts } = this;
-    const { source, name, present } = wanted;
+    const { source, name, present, small } = wanted;
     const file = nameOf(placeIn(level.target, name));
     const skip = (why: string) => void counts.skipped.push({ file, why });
     const original = wanted.original?.info.directory ? wanted.original : undefined;
@@ -235,14 +240,16 @@ class RestoreWalk {
     }
     if (present && !this.replaces) return void (counts.kept += 1);
     const existing = [present, wanted.original].flatMap((each) => (each ? this.permissionsOf(each) : []));
-    const [old, ...limits] = await Promise.all([this.permissionsOf(source), ...existing]);
+    const [old, ...limits] = await Promise.all([this.permissionsOf(source, small?.descriptor), ...existing]);
     const permissions = rule.permissionsOf(file, old, level, limits);
     if (permissions === null) return skip(LENDS_OTHER_RIGHTS);
     if (source.info.directory) {
       const made = await copyEntry(tree, source, level.target, name, permissions);
       await this.fill(await this.below(level, source, made, original));
       await tree.setAttributes(made, timesOf(source));
-    } else await this.restoreFile(level.target, wanted, permissions);
+    } else if (small && !present && !wanted.hasLeftover)
+      await putSmallFile(tree, small, level.target, name, permissions);
+    else await this.restoreFile(level.target, wanted, permissions);
     counts.restored += 1;
   }
 
@@ -250,13 +257,14 @@ class RestoreWalk {
     return { ...(await this.permissionsOf(directory)), path: directory.path };
   }
 
-  private async permissionsOf(entry: Found): Promise<Permissions> {
+  /** `known`: its descriptor, if that has been read. */
+  private async permissionsOf(entry: Found, known?: Uint8Array): Promise<Permissions> {
     const { directory, posix } = entry.info;
     const type = directory ? "directory" : posix?.symlink ? "link" : "other";
     const labels = labelsOf(entry);
     if (this.rule.protection !== "acls" || isSpecial(entry)) return { type, labels, descriptor: null };
     const request = { stat: { ...placeOf(entry), descriptor: true }, expected: { fileId: idOf(entry) } };
-    const bytes = (await this.tree.ask(request)).stat?.descriptor;
+    const bytes = known ?? (await this.tree.ask(request)).stat?.descriptor;
     return { type, labels, descriptor: decodeDescriptor(bytes ?? new Uint8Array(0)) };
   }
 
@@ -277,7 +285,7 @@ class RestoreWalk {
 
   private async placeFile(
     directory: Found,
-    { source, name, present, hasLeftover }: Wanted,
+    { source, name, present, hasLeftover, small }: Wanted,
     permissions: Permissions,
     first: Promise<Found | null> | null,
   ): Promise<Found> {
@@ -291,11 +299,14 @@ class RestoreWalk {
     // A user can make a directory of the usual name, or keep a file of it open.
     const isFree = !hasLeftover || (await remove(temporaryFor(name)));
     const temporary = temporaryFor(isFree ? name : randomBytes(16).toString("hex"));
+    const make = async (): Promise<Found> => {
+      if (!small) return copyEntry(tree, source, directory, temporary, permissions);
+      await putSmallFile(tree, small, directory, temporary, permissions);
+      return (await tree.findIn(directory, temporary)) ?? { ...placeIn(directory, temporary), info: {} };
+    };
     try {
       const linked = await first;
-      const copy =
-        (linked && (await this.link(linked, directory, temporary))) ??
-        (await copyEntry(tree, source, directory, temporary, permissions));
+      const copy = (linked && (await this.link(linked, directory, temporary))) ?? (await make());
       const { path } = placeIn(directory, name);
       await tree.change({
         // The rule has not seen a file that has come since.

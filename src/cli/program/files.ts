@@ -134,7 +134,7 @@ function addForOperators(files: Command): void {
     does: "Copy files back from a snapshot; for operators",
     examples: ["holdfast files restore home:/anna/thesis"],
   })
-    .option("--snapshot <name>", "default: the newest that has it")
+    .option("--snapshot <name>", "as @GMT-… or the storage names it; default: the newest")
     .option("--as <name>", "another name in its directory")
     .option("--replace", "replace files that exist")
     .option("--force", "restore the old permissions, even if users gain access")

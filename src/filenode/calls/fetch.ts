@@ -4,12 +4,15 @@ import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import type { VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
-import { checkStillReadable, wasAuthorized } from "../authorize.js";
+import { ALL_PARTS } from "../../acl/descriptor.js";
+import { streamsDirectory } from "../../wire/paths.js";
+import { aclsIn, checkStillReadable, wasAuthorized } from "../authorize.js";
 import type { Resolved } from "../resolution.js";
 import { resolve, resolveShare } from "../resolve.js";
 import { fileInfo } from "../files/handles.js";
 import { KernelGate } from "../../vfs/kernel-gate.js";
 import type { Call, Reply } from "./call.js";
+import { descriptorFor } from "./security.js";
 import { mayReadUnlogged } from "./unlogged.js";
 
 /** Files of one call that are open at once. */
@@ -23,10 +26,16 @@ export async function fetchCall(core: NodeCore, call: Call, request: v1.IFetchRe
   core.admit(call.session);
   const share = request.share ?? "";
   resolveShare(core, core.identityOf(call.session), share, "read");
+  const forRestore = request.forRestore && call.session.identity?.isOperator && core.has("restoringPuts");
   const fetch = async (path: string, bytesMax: number): Promise<v1.IFetchReply> => {
     const named = { share, path, ignoreCase: request.ignoreCase };
     const file = await resolve(core, call, named, { use: "read", access: access.readData });
-    return fetchOne(core, file, bytesMax).finally(() => file.close());
+    try {
+      const reply = await fetchOne(core, file, bytesMax);
+      return forRestore && reply.whole ? { ...reply, metadata: await metadataOf(core, call, file) } : reply;
+    } finally {
+      file.close();
+    }
   };
   const path = request.path ?? "";
   const fetched = request.names?.length
@@ -38,6 +47,15 @@ export async function fetchCall(core: NodeCore, call: Call, request: v1.IFetchRe
     : await fetch(path, limits.chunkBytesMax);
   core.admitReply(call.session);
   return { fetched };
+}
+
+async function metadataOf(core: NodeCore, call: Call, file: Resolved): Promise<v1.IFileMetadata> {
+  const { vfs, share, path, permissions } = file;
+  const streams = core.featuresOf(share).streams ? await vfs.list(streamsDirectory(path), "", 1) : null;
+  return {
+    hasStreams: !!streams?.names.length,
+    descriptor: aclsIn(permissions) && (await descriptorFor(core, call, file, false, ALL_PARTS)),
+  };
 }
 
 /** A client that does not get a file here requests it alone, and then gets the error. */
@@ -57,7 +75,7 @@ async function fetchMany(
   const one = async (name: string): Promise<v1.IFetchReply> => {
     try {
       const reply = await fetch(name, bytesMax);
-      const length = reply.content?.length ?? 0;
+      const length = (reply.content?.length ?? 0) + (reply.metadata?.descriptor?.length ?? 0);
       if (length > bytesMax) return {};
       bytesMax -= length;
       return reply;

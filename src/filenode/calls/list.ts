@@ -105,7 +105,11 @@ async function listDirectory(
     const shown = isIndexed ? await indexed(core, { vfs, share, path }, names, stats) : stats;
     return shown.flatMap((stat, i) => {
       const name = names[i] ?? "";
-      return stat === null ? [] : request.namesOnly ? { name } : entryInfo(name, stat);
+      if (stat === null) return [];
+      if (request.namesOnly) return { name };
+      const info = entryInfo(name, stat);
+      if (stat.snapshotName) info.snapshotName = stat.snapshotName;
+      return info;
     });
   };
   if (request.names?.length) {

@@ -1,3 +1,4 @@
+import { decodeDescriptor } from "../../acl/descriptor.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { access } from "../../wire/access.js";
@@ -12,7 +13,7 @@ import { digestOf } from "../effects/append.js";
 import { removeFromWorkspaces } from "../effects/workspace.js";
 import { dropHandle, takeHandle } from "../files/handles.js";
 import { clientName, clientPath } from "../../vfs/paths.js";
-import { type Call, handleOf, onHandle, position, type Reply } from "./call.js";
+import { type Call, handleOf, needFeature, onHandle, position, type Reply } from "./call.js";
 import { type EffectRequest, effectOnce, untilNotOvertaken } from "./effect.js";
 import { checkTime } from "./info.js";
 import { checkedLength, queued, withoutConflict } from "./io.js";
@@ -20,6 +21,7 @@ import type { OpenHandle } from "../sessions/sessions.js";
 import { blockAllWrites, withWriteBarrier } from "./barrier.js";
 import { atPath, isFileOf } from "../files/locate.js";
 import { isOfAnotherUser, labelsFor } from "./modes.js";
+import { encodedChange } from "./posix-change.js";
 
 export const MAKES_DIRECTORY: Wanted = { use: "write", access: 0, creates: "directory" };
 const WRITES_CONTENT: Wanted = { use: "write", access: access.writeData, creates: "file" };
@@ -112,6 +114,8 @@ function stagedFile(given: v1.IStagedFile): v1.StagedFile {
 export async function putCall(core: NodeCore, call: Call, request: v1.IPutRequest): Promise<Reply> {
   core.admit(call.session);
   needPuts(core);
+  const { restored } = request;
+  if (restored) checkRestoring(core, call, request);
   const resolveNow = async () => {
     const seenRevision = core.revision;
     return { seenRevision, ...(await resolve(core, call, request, WRITES_CONTENT)) };
@@ -122,7 +126,14 @@ export async function putCall(core: NodeCore, call: Call, request: v1.IPutReques
   const content = request.staged?.length ? undefined : wholeContent(request.content, length);
   if (content === undefined) await core.staging.end(call.session, share, stagedId(request.staged));
   const handle = request.handle ? handleAt(call, first, request.handle) : undefined;
-  const own = { context: null, parentLeaseKey: null, content: null, handle: null, insteadOf: null };
+  const own = {
+    context: null,
+    parentLeaseKey: null,
+    content: null,
+    handle: null,
+    insteadOf: null,
+    restored: null,
+  };
   const time = (await isOfAnotherUser(first)) ? { modifiedMs: 0, beforeEpochMs: 0, modifiedTicks: 0 } : {};
   // The effect gets the permissions in fields of its own.
   const original = request.original?.moved ? { moved: true } : null;
@@ -134,6 +145,7 @@ export async function putCall(core: NodeCore, call: Call, request: v1.IPutReques
     parentKey: request.parentLeaseKey ?? null,
     ...(request.ignoreCase ? { asked: { path: asked } } : {}),
     ...(handle === undefined ? {} : { handle }),
+    ...(restored ? { posixAttributes: encodedChange(core, restored) } : {}),
     ...(content === undefined ? {} : { data: content, dataDigest: digestOf(content) }),
   };
   let tries = 0;
@@ -141,11 +153,12 @@ export async function putCall(core: NodeCore, call: Call, request: v1.IPutReques
     const { vfs, path, stat, seenRevision, permissions } = tries++ === 0 ? first : await resolveNow();
     checkReplaceable(path, stat, request);
     if (stat === null) {
-      const descriptor = await aclsIn(permissions)?.attributeOfCopy(
-        { path, directory: false },
-        request.original,
-      );
+      const entry = { path, directory: false };
+      const descriptor = await (restored?.descriptor?.length
+        ? aclsIn(permissions)?.attributeOfNew(entry, decodeDescriptor(restored.descriptor))
+        : aclsIn(permissions)?.attributeOfCopy(entry, request.original));
       const labels = await labelsFor(core, call, { permissions, path, stat }, false, {
+        posix: restored?.posix ?? null,
         permissionBits: request.mode ?? 0,
         original: request.original ?? null,
       });
@@ -178,6 +191,22 @@ export async function putCall(core: NodeCore, call: Call, request: v1.IPutReques
   }
   core.admitReply(call.session);
   return reply;
+}
+
+function checkRestoring(
+  core: NodeCore,
+  { session }: Call,
+  { restored, onlyNew, staged }: v1.IPutRequest,
+): void {
+  needFeature(core, "restoringPuts", "puts of restored files");
+  if (!session.record.posix || !session.identity?.isOperator)
+    throw new HoldfastError(ErrorCode.ACCESS_DENIED, "only an operator's session puts a restored file");
+  if (!onlyNew || staged?.length)
+    throw new HoldfastError(
+      ErrorCode.INVALID_PARAMETER,
+      "a restored file needs only_new, and inline content",
+    );
+  for (const time of [restored?.modified, restored?.accessed, restored?.posix?.created]) checkTime(time);
 }
 
 function wholeContent(content: Uint8Array | null | undefined, size: number): Uint8Array {

@@ -1,9 +1,10 @@
 import { closing } from "../../runtime/closing.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
-import type { Vfs } from "../../vfs/api.js";
+import type { Vfs, VfsAttributes } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
 import { EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
+import { labelsOf, timesOf } from "./attributes.js";
 import { birthplace } from "./birth.js";
 import { effectName, ensureEffectsDirectory, removeIfThere, unless } from "../../vfs/names.js";
 import { type Effect, type EffectOutcome, type EffectRun, outcomeClassOf, TakenBack } from "./outcome.js";
@@ -28,8 +29,11 @@ export async function putSmall(
   await ensureEffectsDirectory(vfs);
   const stands = how === "first" ? null : await vfs.stat(own);
   const fileId = stands?.fileId ?? (await make(vfs, effect, own, content));
-  await protectNew(vfs, own, effect);
-  await labelStaged(vfs, own, effect);
+  if (effect.posixAttributes.length > 0) await vfs.setAttributes(own, attributesOfRestored(effect));
+  else {
+    await protectNew(vfs, own, effect);
+    await labelStaged(vfs, own, effect);
+  }
   await vfs.syncDirectory(EFFECTS_DIRECTORY);
   crashPoint("put.complete");
   const placed =
@@ -38,6 +42,15 @@ export async function putSmall(
   await syncPlaces(vfs, effect);
   crashPoint("put.synced");
   return { fileId: placed, size: effect.length, directory: false };
+}
+
+function attributesOfRestored(effect: Effect): VfsAttributes {
+  const { modified = null, accessed = null } = v1.SetAttributesRequest.decode(effect.posixAttributes);
+  return {
+    ...(effect.descriptor.length > 0 && { descriptor: effect.descriptor }),
+    ...labelsOf(effect),
+    ...timesOf({ basic: { modified, accessed } }),
+  };
 }
 
 /** Returns the id of the file that has the name then. */
