@@ -8,6 +8,7 @@ import { isUnavailable } from "../../src/wire/grpc-errors.js";
 import { v1 } from "../../src/wire/index.js";
 import { seedOr } from "../soak.js";
 import type { LeanNode } from "./lean/node.js";
+import { runLean } from "./lean/run.js";
 import { LeanWorld } from "./lean/world.js";
 
 const BYTE = { offset: 0, length: 1 };
@@ -298,6 +299,18 @@ describe("a named lock", () => {
       await Promise.all(waits);
     }),
   );
+});
+
+describe("holders of a named lock in the lean world", () => {
+  it("never overlap, although they act on `lost` alone", async () => {
+    let handovers = 0;
+    for (const seed of [1_008, 1_011]) {
+      const { failure, tally } = await runLean(seed);
+      assert.equal(failure, null, `make sim WORLD=lean SEED=${seed}`);
+      handovers += tally.situations.get("named lock passed on from a holder that knew first") ?? 0;
+    }
+    assert.ok(handovers > 0);
+  });
 });
 
 describe("a fencing token", () => {

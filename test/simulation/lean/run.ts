@@ -5,6 +5,7 @@ import { failureOf } from "../../../src/testing/cluster-world/run-cluster.js";
 import { Clients } from "./clients.js";
 import { type Fault, FAULTS } from "./faults.js";
 import { KEY_SITUATIONS, KeyService } from "./key-service.js";
+import { hasHolders, Holders } from "./holders.js";
 import { type LeanNode, note } from "./node.js";
 import { forceTransfer, rebalance, replaceMember } from "./operator.js";
 import { SECOND_US } from "./outages.js";
@@ -45,6 +46,7 @@ class LeanRun {
     private readonly clients: Clients,
     private readonly prng: Prng,
     private readonly onlyAppends: boolean,
+    private readonly withHolders: boolean,
   ) {}
 
   private get members(): LeanNode[] {
@@ -66,6 +68,9 @@ class LeanRun {
       const started = clients.addUnwillingHolder().then((holder) => void (this.unwillingHolder = holder));
       await this.finish("start", "the unwilling holder still connects", started);
     }
+    const ofHolders = world.sim.seeds.stream("holders");
+    const holders = this.withHolders ? new Holders(world, ofHolders) : null;
+    holders?.start();
     const replaced = prng.chance(0.2) ? replaceMember(world, prng) : Promise.resolve();
     world.follow(replaced);
     await this.passingFaults(ROUNDS);
@@ -75,6 +80,7 @@ class LeanRun {
     world.outages.endAll();
     await this.calm();
     this.keys?.check();
+    if (holders) await this.finish("liveness", "no client gets the named lock", holders.progress());
     await this.stopOne();
     for (const file of clients.files) file.check();
   }
@@ -209,7 +215,7 @@ export async function runLean(
   const world = new LeanWorld(sim);
   const clients = new Clients(world, sim.seeds.stream("clients"), onlyAppends);
   const failure = await world
-    .run(new LeanRun(world, clients, sim.seeds.stream("faults"), onlyAppends).play())
+    .run(new LeanRun(world, clients, sim.seeds.stream("faults"), onlyAppends, hasHolders(seed)).play())
     .then(
       () => null,
       (error: unknown) => failureOf(error, world),
