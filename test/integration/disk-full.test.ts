@@ -109,6 +109,34 @@ describe("a full disk", function () {
     noneEnded();
   });
 
+  it("of the leader: another member leads, and opens and a forced transfer go on", async function () {
+    await started(this, ["n1"]);
+    await until("n1 leads", 60_000, async () =>
+      [0, 6].includes((await cluster.cli("leader", "move", "--to", "n1")).code ?? -1),
+    );
+    const client = await connect({ nodes: [cluster.node("n2").grpc], deadlineMs: 60_000, witness: false });
+    session = client;
+    await disks[0]?.fill(40 * 1024 * 1024);
+    await until("the status says why", 60_000, async () =>
+      JSON.stringify(await cluster.items("status")).includes("the disk is nearly full"),
+    );
+    await until("a file can be opened", 10_000, () => client.open("demo:/new", { disposition: "open-if" }));
+    assert.notEqual(await cluster.leader(), "n1");
+    const to = client.owner === "n3" ? "n2" : "n3";
+    const moved = await cluster.cli(
+      "transfer",
+      "--session",
+      String(client.id),
+      "--to",
+      to,
+      "--force",
+      "--reason",
+      "test",
+    );
+    assert.equal(moved.code, 0, moved.stderr);
+    noneEnded();
+  });
+
   it("of the share: told at once, nothing of it stays, and it ends by itself", async function () {
     await started(this, ["share"]);
     assert.equal((await put(1024, "before")).code, 0);
