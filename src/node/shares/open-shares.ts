@@ -20,6 +20,7 @@ import { v1 } from "../../wire/index.js";
 import type { NodeConfig } from "../config.js";
 import type { NodeFence } from "../node-fence.js";
 import { NODE_EXIT, NodeExitError } from "../../runtime/exit-codes.js";
+import { isProtectedEverywhere, protectionLabels } from "./protection-labels.js";
 import type { ServedShares } from "./served-shares.js";
 import type { Share } from "./share-catalog.js";
 import { defineShares, settingsOf } from "./share-settings.js";
@@ -35,6 +36,8 @@ interface ShareParts {
   readonly replica: Replica;
   readonly fence?: Pick<NodeFence, "syncFailed"> | null;
   readonly rights: { readonly sharesInFile: readonly Share[] };
+  /** Those that the node will register with. `monitorFactory` adds which shares its file protects. */
+  readonly labels: Record<string, string>;
   fatal(error: NodeExitError): void;
   /** Awaited each time a share's path was opened, before anything is served from it: a fence has to know the mount. */
   opened?(share: string, path: string): Promise<void>;
@@ -52,6 +55,7 @@ export function monitorFactory(parts: ShareParts): (share: Share) => ShareMonito
   const budget = new ThreadBudget(threadsForShares(process.env["UV_THREADPOOL_SIZE"]));
   const groups = new MountGroups();
   const isPortable = () => supports(replica.state.cluster(), "portableTrees");
+  Object.assign(parts.labels, protectionLabels(parts.rights.sharesInFile));
   return (share) => {
     const { name, path } = share;
     const current = () => config.shares.find((each) => each.name === name) ?? share;
@@ -113,6 +117,8 @@ export function monitorFactory(parts: ShareParts): (share: Share) => ShareMonito
         // A node of an earlier release would turn a setting off, or rename a link, and leave the mark or the record behind.
         if (!isPortable() || isStopped()) return false;
         const protection = protectionOf(current());
+        if (protection !== null && !isProtectedEverywhere(replica.state, config.name, current()))
+          return false;
         if (protection !== null && !(await isAlsoServedOtherwise(current(), config.shares)))
           await markTree(path, protection, { name: newId() });
         migrateOwners(vfs, isStopped).then(
