@@ -321,6 +321,8 @@ describe("POSIX sessions, on storage in memory", () => {
       fromSnapshot: true,
     };
     assert.equal(world.coordinator.apply({ beginAnew }).error ?? null, null);
+    // This world has no leader to tell the restored cluster the date.
+    world.coordinator.apply({ advanceTime: { wallMs: Date.UTC(2027, 0, 1) } });
     const n2 = await world.start("n2");
     await swept(n2);
     await client.moveTo(n2);
