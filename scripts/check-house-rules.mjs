@@ -2,6 +2,7 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join, relative, sep } from "node:path";
 import { fileURLToPath } from "node:url";
+import { textDecisions } from "./text-decisions.mjs";
 import { unwiredExports } from "./unwired-exports.mjs";
 import { COLUMNS, longLinesOf, pagesOf } from "./wrap-prose.mjs";
 
@@ -195,6 +196,7 @@ for (const path of sources(join(root, "src"))) {
     problems.push(`${name}: only filenode/commit decides whether a response waits for a commit; ask modeOf`);
   if (name !== "src/wire/channels.ts" && /\bnew Client\(/.test(text))
     problems.push(`${name}: makes a gRPC client; take openChannel, whose options hold for all`);
+  problems.push(...textDecisions(name, text));
   for (const call of blockingCalls(name, text))
     problems.push(
       `${name}: ${call} can block the event loop; use an asynchronous call, or give the reason in MAY_BLOCK of scripts/check-house-rules.mjs`,

@@ -120,3 +120,23 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 125m
         exp_samples: [{ labels: '{alertname="HoldfastTakeoversPaused"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_condition{code="USERS_DIFFER",severity="warning",subject="cluster",instance="n1",job="holdfast"}', values: '1x20' }
+      - { series: 'holdfast_condition{code="USERS_DIFFER",severity="warning",subject="cluster",instance="n2",job="holdfast"}', values: '1x20' }
+      - { series: 'holdfast_condition{code="STORAGE_STALLED",severity="error",subject="share/a",instance="n1",job="holdfast"}', values: '1x20' }
+      - { series: 'holdfast_condition{code="LEASE_NOT_HELD",severity="error",subject="node/n1",instance="n1",job="holdfast"}', values: '1x20' }
+      - { series: 'holdfast_problems{instance="n1",job="holdfast"}', values: '2x20' }
+    promql_expr_test:
+      - expr: count by (alertname, code) (ALERTS{alertstate="firing"})
+        eval_time: 16m
+        exp_samples:
+          - { labels: '{alertname="HoldfastProblem",code="STORAGE_STALLED"}', value: 1 }
+          - { labels: '{alertname="HoldfastWarning",code="USERS_DIFFER"}', value: 1 }
+  - interval: 4m
+    input_series:
+      - { series: 'holdfast_condition{code="UPGRADE_IN_PROGRESS",severity="note",subject="cluster",instance="n1",job="holdfast"}', values: '1x380' }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 25h
+        exp_samples: [{ labels: '{alertname="HoldfastNote"}', value: 1 }]

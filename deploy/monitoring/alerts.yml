@@ -11,6 +11,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
+          conditions: NODE_UNREACHABLE
           summary: "{{ $labels.instance }} does not respond"
           next: "holdfast status; on its host: systemctl status holdfast"
       - alert: HoldfastNoLeader
@@ -18,6 +19,7 @@ groups:
         for: 15s
         labels: { severity: critical }
         annotations:
+          conditions: QUORUM_LOST
           summary: "No node knows a leader: nothing can be changed, clients wait"
           next: "start the nodes that are down; if the quorum is permanently lost: docs/operating/recovery.md#the-majority-is-lost"
       - alert: HoldfastNoNodeServesFiles
@@ -26,6 +28,7 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
+          conditions: NO_NODE_SERVES
           summary: "No node serves files: clients wait"
           next: "holdfast status says why"
       - alert: HoldfastServesNoFiles
@@ -33,19 +36,42 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
+          conditions: LEASE_NOT_HELD
           summary: "{{ $labels.instance }} is up but serves no files"
           next: "holdfast status says why"
+      # The next three alerts cover every condition that no other alert names under `conditions`.
       - alert: HoldfastProblem
-        expr: holdfast_problems > 0
+        # Nodes of 0.4.0 and earlier have only the second metric.
+        expr: >-
+          max by (job, code, subject) (holdfast_condition{severity=~"critical|error",
+          code!~"NODE_UNREACHABLE|QUORUM_LOST|NO_NODE_SERVES|LEASE_NOT_HELD|DATA_DISK_FULL"})
+          or (holdfast_problems > 0 unless on (job, instance) holdfast_condition)
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} reports {{ $value }} problems"
-          next: "holdfast status says which"
+          summary: "{{ or $labels.subject $labels.instance }} has a problem {{ $labels.code }}"
+          next: "holdfast status says more"
+      - alert: HoldfastWarning
+        expr: >-
+          max by (job, code, subject) (holdfast_condition{severity=~"warning",
+          code!~"SHARE_FULL|SHARE_NEARLY_FULL|NODE_LAGS|REPEATED_FAILOVERS|FAILOVERS_PAUSED"})
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.subject }} has the warning {{ $labels.code }}"
+          next: "holdfast status says more; holdfast explain {{ $labels.code }}"
+      - alert: HoldfastNote
+        expr: max by (job, code, subject) (holdfast_condition{severity=~"note"})
+        for: 1d
+        labels: { severity: info }
+        annotations:
+          summary: "{{ $labels.subject }} has had the note {{ $labels.code }} for a day"
+          next: "holdfast explain {{ $labels.code }}"
       - alert: HoldfastDiskFull
         expr: holdfast_disk_full == 1
         labels: { severity: critical }
         annotations:
+          conditions: DATA_DISK_FULL
           summary: "{{ $labels.instance }} has a full data disk"
           next: "free space there; if it is the leader: holdfast leader move"
       - alert: HoldfastDiskFillsUp
@@ -62,6 +88,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
+          conditions: SHARE_FULL SHARE_NEARLY_FULL
           summary: "Share {{ $labels.share }} has {{ $value | humanizePercentage }} of its bytes or inodes left"
           next: "delete files, raise the quota, or add storage"
       - alert: HoldfastDiskSlow
@@ -89,12 +116,14 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
+          conditions: NODE_LAGS
           summary: "{{ $labels.peer }} lags {{ $value | humanizeDuration }} behind the log"
           next: "holdfast status says why"
       - alert: HoldfastRepeatedFailovers
         expr: holdfast_recent_failovers >= 3
         labels: { severity: warning }
         annotations:
+          conditions: REPEATED_FAILOVERS
           summary: "{{ $labels.instance }} has failed over {{ $value }} times within an hour"
           next: "holdfast failovers has the causes"
       - alert: HoldfastUnrest
@@ -108,5 +137,6 @@ groups:
         for: 2h
         labels: { severity: warning }
         annotations:
+          conditions: FAILOVERS_PAUSED
           summary: "Failovers have been paused for two hours"
           next: "holdfast resume"

@@ -3,8 +3,11 @@ import { createHash } from "node:crypto";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import type { Subject } from "./subject.js";
+import { shareOf } from "../wire/conditions.js";
+import type { KeptEvent } from "../wire/notable-events.js";
 
 const NONE = new Uint8Array(0);
+const HIDDEN = "(about a share that you may not use)";
 
 export const PRIVATE_KEYS = errorDetail(
   ErrorCode.PERMISSION_DENIED,
@@ -52,8 +55,20 @@ export class View {
     this.subject.is("operator") ||
     !this.shares().some((share) => names(text ?? "", share) && !this.subject.seesPaths(share));
 
-  readonly text = (text: string | null | undefined): string =>
-    this.mayRead(text) ? (text ?? "") : "(about a share that you may not use)";
+  readonly text = (text: string | null | undefined): string => (this.mayRead(text) ? (text ?? "") : HIDDEN);
+
+  /** A caller that may not use a share learns that something is wrong, but not with which share. Of a mere warning it learns nothing. */
+  readonly conditions = (all: readonly v1.ICondition[]): v1.ICondition[] =>
+    all.flatMap((each) => {
+      if (this.mayKnow(each.subject) && this.mayRead(each.text)) return [each];
+      if (each.severity === "warning" || each.severity === "note") return [];
+      return [{ ...each, subject: "shares", text: HIDDEN, next: "ask an operator" }];
+    });
+
+  private mayKnow(subject: string | null | undefined): boolean {
+    const share = shareOf(subject ?? "");
+    return share === undefined || this.subject.seesPaths(share);
+  }
 
   readonly session = (session: v1.ISessionRecord): v1.ISessionRecord => {
     const { principal = null } = session;
@@ -97,8 +112,9 @@ export class View {
     return !!event.seenBy || ABOUT_NO_FILE.test(event.kind ?? "");
   };
 
-  readonly event = (whole: v1.IEvent): v1.IEvent => {
+  readonly event = (whole: KeptEvent): KeptEvent => {
     const event = this.withoutGuid({ ...whole, text: this.text(whole.text) });
+    if (!this.mayKnow(event.subject)) return { ...event, subject: "shares", text: HIDDEN };
     const { session, handle, effect, nodeRecord, failover, leaseBreak, pendingDone } = event;
     if (failover) return { ...event, failover: this.failover(failover) };
     if (session) return { ...event, session: this.session(session) };

@@ -8,6 +8,7 @@ import type { EventRing } from "./event-ring.js";
 import { pastFailovers } from "./past-events.js";
 import { rewordEvent } from "../wire/reword.js";
 import { failoversOf } from "./former-owners.js";
+import type { KeptEvent } from "../wire/notable-events.js";
 
 /** The sources of events. */
 export interface EventParts {
@@ -43,7 +44,13 @@ export async function streamEvents(
   const kept = parts.events.from(from);
   const { state, appliedIndex } = parts.replica;
   const shares = state.cluster().shares.map(({ name }) => name ?? "");
-  const shown = (event: v1.IEvent) => trimmed(view.event(event), shares);
+  const shown = (events: readonly KeptEvent[]) => {
+    const visible = events.map(view.event);
+    return {
+      events: visible.map((event) => trimmed(event, shares)),
+      topics: visible.map(({ code, subject }) => ({ code: code ?? "", subject: subject ?? "" })),
+    };
+  };
   const oldest = Number(parts.events.from(0).events[0]?.revision ?? appliedIndex + 1);
   const past = pastFailovers(failoversOf(state), from, oldest);
   let chosen = [...past, ...kept.events].filter(wanted);
@@ -62,8 +69,8 @@ export async function streamEvents(
   }
   let first = true;
   for (let i = 0; i < chosen.length || first; i += CHUNK) {
-    const events = chosen.slice(i, i + CHUNK).map(shown);
-    call.write({ ...head, events, resumeRevision: end, compacted: first && compacted });
+    const events = shown(chosen.slice(i, i + CHUNK));
+    call.write({ ...head, ...events, resumeRevision: end, compacted: first && compacted });
     first = false;
   }
   if (request.follow !== true) {
@@ -71,7 +78,7 @@ export async function streamEvents(
     return;
   }
   const stop = parts.events.listen((events) => {
-    const fresh = events.filter(wanted).map(shown);
+    const fresh = events.filter(wanted);
     if (fresh.length === 0) return;
     if (call.writableLength > WAITING_BYTES_MAX) {
       call.end();
@@ -80,7 +87,7 @@ export async function streamEvents(
     call.write({
       ...head,
       clusterTimeMs: Math.round(parts.replica.clusterTimeMs()),
-      events: fresh,
+      ...shown(fresh),
       resumeRevision: Number(fresh.at(-1)?.revision ?? 0) + 1,
     });
   });

@@ -2,6 +2,15 @@ import type { Replica } from "../replica/api.js";
 import type { Scheduler } from "../runtime/api.js";
 import { every } from "../runtime/wait.js";
 import type { EventRing } from "./event-ring.js";
+import {
+  type Condition,
+  type ConditionCode,
+  keyOf,
+  lineOf,
+  ofNode,
+  type Severity,
+} from "../wire/conditions.js";
+import type { v1 } from "../wire/index.js";
 
 /** The dependencies of `NodeNotes`. */
 export interface NodeNotesEnv {
@@ -16,23 +25,39 @@ export interface NodeNotesEnv {
   /** Why no lease is requested; empty when nothing is wrong. */
   withheld(): string;
   diskFull(): boolean;
-  /** The node's other problems. */
-  problems(): readonly string[];
+  /** Those of the node, and those of the cluster as the node sees it. */
+  conditions(): readonly Condition[];
 }
 
 /** The interval for state that has no change notification. A lease that is lost and regained within it is not reported. */
 const POLL_MS = 500;
-/** A shorter problem is not reported: every start has some until shares and peers respond. */
+/** A shorter condition gets no event. */
 const LASTING_POLLS = 2;
+/** Every start has these until shares and peers respond, which is worth an event only when it takes long. */
+const USUAL_AT_START: readonly ConditionCode[] = [
+  "LEADER_UNKNOWN",
+  "MEMBER_WAITING",
+  "LEASE_NOT_HELD",
+  "SHARE_CHECKING",
+];
+const START_POLLS = 20;
 
-interface Problem {
-  readonly text: string;
-  /** Consecutive polls that found it. */
-  readonly polls: number;
+/** The kind of the event with which a condition begins. The one with which it ends has "-over" appended. */
+const KINDS: Record<Severity, string> = {
+  critical: "problem",
+  error: "problem",
+  warning: "warning",
+  note: "note",
+};
+
+interface Seen {
+  readonly condition: Condition;
+  /** Polls that have yet to find it before it gets its event; zero once it has. */
+  readonly pollsLeft: number;
 }
 
 /**
- * Records this node's local events, which are in no log: changes of the leader, its lease, its disk and its other problems.
+ * Records this node's local events, which are in no log: changes of the leader, its lease, its disk, and the conditions.
  * They carry the node's name and are ordered by revision among the replicated events.
  */
 export class NodeNotes {
@@ -40,8 +65,9 @@ export class NodeNotes {
   private term = 0;
   private leaseHeld = false;
   private full = false;
-  /** Keyed by the text without its numbers, which keep changing. */
-  private readonly problems = new Map<string, Problem>();
+  /** By code and subject. */
+  private readonly seen = new Map<string, Seen>();
+  private isFirstPoll = true;
   private readonly endings: readonly (() => void)[];
 
   constructor(private readonly env: NodeNotesEnv) {
@@ -55,7 +81,7 @@ export class NodeNotes {
   }
 
   /** Records a local event. */
-  note(kind: string, text: string): void {
+  note(kind: string, text: string, about: v1.IEventTopic = {}): void {
     const { node, replica, ring } = this.env;
     ring.push([
       {
@@ -66,6 +92,7 @@ export class NodeNotes {
         seenBy: node,
         kind,
         text,
+        ...about,
       },
     ]);
   }
@@ -93,7 +120,7 @@ export class NodeNotes {
           : "the data directory's disk has free space again",
       );
     this.full = full;
-    this.pollProblems();
+    this.pollConditions();
   }
 
   private pollLease(): void {
@@ -109,17 +136,27 @@ export class NodeNotes {
       );
   }
 
-  private pollProblems(): void {
-    const present = new Map(this.env.problems().map((text) => [text.replaceAll(/\d+/g, "#"), text]));
-    for (const [key, text] of present) {
-      const problem = { text, polls: (this.problems.get(key)?.polls ?? 0) + 1 };
-      this.problems.set(key, problem);
-      if (problem.polls === LASTING_POLLS) this.note("problem", text);
-    }
-    for (const [key, { text, polls }] of this.problems) {
+  private pollConditions(): void {
+    const present = new Set<string>();
+    for (const given of this.env.conditions()) {
+      const condition = { ...given, subject: given.subject || ofNode(this.env.node) };
+      const key = keyOf(condition);
       if (present.has(key)) continue;
-      this.problems.delete(key);
-      if (polls >= LASTING_POLLS) this.note("problem-over", `resolved: ${text}`);
+      present.add(key);
+      const isUsual = this.isFirstPoll && USUAL_AT_START.includes(condition.code);
+      const before = this.seen.get(key)?.pollsLeft ?? (isUsual ? START_POLLS : LASTING_POLLS);
+      this.seen.set(key, { condition, pollsLeft: Math.max(0, before - 1) });
+      if (before === 1) this.noteCondition(condition, "", lineOf(condition));
     }
+    this.isFirstPoll = false;
+    for (const [key, { condition, pollsLeft }] of this.seen) {
+      if (present.has(key)) continue;
+      this.seen.delete(key);
+      if (pollsLeft === 0) this.noteCondition(condition, "-over", `resolved: ${condition.text}`);
+    }
+  }
+
+  private noteCondition({ code, severity, subject }: Condition, suffix: string, text: string): void {
+    this.note(KINDS[severity] + suffix, text, { code, subject });
   }
 }

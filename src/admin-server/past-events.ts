@@ -1,4 +1,5 @@
 import type { v1 } from "../wire/index.js";
+import { FROM_RECORD, type KeptEvent } from "../wire/notable-events.js";
 
 /**
  * Events for the failovers and transfers that precede this node's kept events, as after a restart or a snapshot. Each
@@ -10,8 +11,8 @@ export function pastFailovers(
   records: Iterable<v1.IFailoverRecord>,
   from: number,
   before: number,
-): v1.IEvent[] {
-  const past: v1.IEvent[] = [];
+): KeptEvent[] {
+  const past: KeptEvent[] = [];
   for (const record of records) {
     const revision = Number(record.revision ?? 0);
     if (revision === 0 || revision < from || revision >= before) continue;
@@ -21,6 +22,7 @@ export function pastFailovers(
       clusterTimeMs: Number(record.begunMs ?? 0),
       wallMs: Date.parse(record.wallTime ?? "") || 0,
       kind: "failover",
+      subject: FROM_RECORD,
       text: `failover ${record.id}: ${record.kind} from ${record.from}${to === "" ? "" : ` to ${to}`}, ${record.cause} (from the record)`,
     });
   }

@@ -152,6 +152,7 @@ function stateFor(state: v1.INodeState, view: View): v1.INodeState {
     ...state,
     errors: state.errors?.map(view.text) ?? [],
     warnings: state.warnings?.filter(view.mayRead) ?? [],
+    conditions: view.conditions(state.conditions ?? []),
     shares: shares.map((share) => ({ ...share, problem: view.text(share.problem) })),
   };
 }

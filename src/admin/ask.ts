@@ -84,23 +84,32 @@ export async function askAllNodes<T extends { readonly name?: string | null }>(
  * Empty when none does.
  */
 async function knownNodes(reachable: AskedCluster): Promise<ReadonlyMap<string, string>> {
-  const known = new Map<string, string>();
-  if (reachable.endpoints.length === 0) return known;
+  if (reachable.endpoints.length === 0) return new Map();
   try {
     const { members } = await askAny(reachable, "ListMembers", { stale: true });
     const { nodes } = await askAny(reachable, "ListNodes", { stale: true });
-    // A file server that is not ours has no Admin service to ask, and a member that was removed need not come back: as
-    // long as it was waited for, nothing would ever be well again. `holdfast nodes` shows both.
-    const ours = nodes.filter((node) => node.foreign !== true && node.status === v1.NodeStatus.NODE_UP);
-    const named = new Set<string>();
-    for (const { name, grpcAddress } of [...members, ...ours]) {
-      // Before the bootstrap the others are numbers alone.
-      if (!name || !grpcAddress || named.has(name)) continue;
-      named.add(name);
-      known.set(grpcAddress, name);
-    }
+    return addressesOfNodes(members, nodes);
   } catch {
     // Nothing more is known than what was asked.
+    return new Map();
+  }
+}
+
+/** The names of the nodes that should respond, by their gRPC address. */
+export function addressesOfNodes(
+  members: readonly Pick<v1.IMemberRecord, "name" | "grpcAddress">[],
+  nodes: readonly v1.INodeRecord[],
+): Map<string, string> {
+  // A file server that is not ours has no Admin service to ask, and a member that was removed need not come back: as
+  // long as it was waited for, nothing would ever be well again. `holdfast nodes` shows both.
+  const ours = nodes.filter((node) => node.foreign !== true && node.status === v1.NodeStatus.NODE_UP);
+  const known = new Map<string, string>();
+  const named = new Set<string>();
+  for (const { name, grpcAddress } of [...members, ...ours]) {
+    // Before the bootstrap the others are numbers alone.
+    if (!name || !grpcAddress || named.has(name)) continue;
+    named.add(name);
+    known.set(grpcAddress, name);
   }
   return known;
 }

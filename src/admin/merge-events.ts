@@ -1,6 +1,8 @@
 import type { Decoded } from "../wire/decoded.js";
 import type { v1 } from "../wire/index.js";
 import { hex, time } from "../wire/format.js";
+import { CLUSTER } from "../wire/conditions.js";
+import { FROM_RECORD } from "../wire/notable-events.js";
 
 /** One event as `holdfast events` shows it; keys are those of the JSON. */
 export interface EventRow {
@@ -19,13 +21,16 @@ export interface EventRow {
   readonly seenBy: readonly string[];
   /** Why a node could not be asked; null for an event. */
   readonly error: string | null;
+  /** An event with which a condition begins or ends has both. One that is made from a record has the subject `FROM_RECORD`. */
+  readonly code?: string;
+  readonly subject?: string;
 }
 
 /** The kinds that every node notes of the same thing. */
 const SEEN_BY_ALL: ReadonlySet<string> = new Set(["leader-changed", "leader-lost"]);
 
 /** The row of an event. */
-export function toRow(event: Decoded<v1.IEvent>): EventRow {
+export function toRow(event: Decoded<v1.IEvent>, topic?: v1.IEventTopic): EventRow {
   return {
     revision: event.revision,
     ordinal: event.ordinal,
@@ -38,6 +43,8 @@ export function toRow(event: Decoded<v1.IEvent>): EventRow {
     text: event.text,
     seenBy: event.seenBy ? [event.seenBy] : [],
     error: null,
+    ...(topic?.code && { code: topic.code }),
+    ...(topic?.subject && { subject: topic.subject }),
   };
 }
 
@@ -58,8 +65,8 @@ export function unreachable(node: string, error: string): EventRow {
 /** The same for two rows that tell of one event. */
 export function keyOf(row: EventRow): string {
   if (SEEN_BY_ALL.has(row.kind)) return `${row.kind} ${row.text}`;
-  // Told by a record where the event itself is not kept any more: without its place among others of its revision.
-  if (row.kind === "failover") return `failover ${row.revision} ${row.text.split(":")[0]}`;
+  // A record has no place among the events of its revision.
+  if (row.subject === FROM_RECORD) return `${FROM_RECORD} ${row.revision}`;
   const { revision, ordinal, kind, node, session, handle } = row;
   const local = row.seenBy.length > 0 ? `${row.clusterTimeMs} ${row.text}` : "";
   return [revision, ordinal, kind, node, session, handle, local].join(" ");
@@ -76,25 +83,48 @@ export function merge(lists: readonly (readonly EventRow[])[]): EventRow[] {
     const there = rows.get(key);
     rows.set(key, there === undefined ? row : united(there, row));
   }
-  return [...rows.values()].sort(inOrder);
+  for (const { kind, subject, revision } of lists.flat())
+    if (kind === "failover" && subject !== FROM_RECORD) rows.delete(`${FROM_RECORD} ${revision}`);
+  return withConditionsOnce([...rows.values()].sort(inOrder));
+}
+
+/** Nodes that report the same within this time have seen one change. It spans two of their comparisons of the cluster. */
+const SAME_CHANGE_MS = 15_000;
+
+/** A condition that several nodes report, of the cluster or in the same words, begins and ends once, with all nodes that saw it. */
+function withConditionsOnce(rows: readonly EventRow[]): EventRow[] {
+  const kept: EventRow[] = [];
+  const latest = new Map<string, number>();
+  for (const row of rows) {
+    const key = JSON.stringify([row.kind, row.code, row.subject, row.subject === CLUSTER || row.text]);
+    const at = latest.get(key) ?? -1;
+    const first = kept[at];
+    const apartMs = Math.abs(Date.parse(row.time ?? "") - Date.parse(first?.time ?? ""));
+    if (first !== undefined && apartMs <= SAME_CHANGE_MS && !first.seenBy.includes(row.node)) {
+      kept[at] = united(first, row);
+      continue;
+    }
+    if (row.code !== undefined) latest.set(key, kept.length);
+    kept.push(row);
+  }
+  return kept;
 }
 
 function united(a: EventRow, b: EventRow): EventRow {
-  if (a.kind === "failover") return a.text.endsWith(FROM_RECORD) ? b : a;
   if (a.seenBy.length === 0) return a;
   const [first, second] = inOrder(a, b) <= 0 ? [a, b] : [b, a];
   const seenBy = [...new Set([...first.seenBy, ...second.seenBy])];
   return { ...first, seenBy, node: seenBy.toSorted().join(",") };
 }
 
-const FROM_RECORD = "(from the record)";
-
 function inOrder(a: EventRow, b: EventRow): number {
   return (
     (a.revision ?? Infinity) - (b.revision ?? Infinity) ||
     Number(a.seenBy.length > 0) - Number(b.seenBy.length > 0) ||
     a.clusterTimeMs - b.clusterTimeMs ||
-    a.ordinal - b.ordinal
+    a.ordinal - b.ordinal ||
+    // The cluster time of an idle node stands still.
+    (a.time ?? "").localeCompare(b.time ?? "")
   );
 }
 

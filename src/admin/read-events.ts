@@ -33,7 +33,7 @@ async function eventsOf(address: string, request: v1.IListEventsRequest, timeout
   await readEvents(address, { ...request, follow: false }, timeoutMs, (chunk) => {
     last = chunk;
     compacted ||= chunk.compacted;
-    rows.push(...chunk.events.map(toRow));
+    rows.push(...chunk.events.map((event, i) => toRow(event, chunk.topics[i])));
   });
   return { name: last.node, rows, resume: last.resumeRevision, compacted, clusterTimeMs: last.clusterTimeMs };
 }

@@ -1,17 +1,24 @@
 import { type ClockOffset, clockOffset, clockWarning } from "../wire/clock-offset.js";
 import { num } from "../wire/format.js";
 import type { v1 } from "../wire/index.js";
-import { servesFiles } from "../wire/serves-files.js";
 import { type Response, type AskedCluster, askAllNodes, askAny, askOne, within } from "./ask.js";
+import {
+  completed,
+  type Condition,
+  condition,
+  type ConditionCode,
+  CONDITIONS,
+  lineOf,
+} from "../wire/conditions.js";
 
 /** Longest wait for a node to say how it is. */
-const LOOK_MS = 3_000;
+export const LOOK_MS = 3_000;
 
 /** One node as `status` shows it; keys are those of the JSON. */
-export type StatusRow = ReturnType<typeof rowOf>;
+export type StatusRow = ReturnType<typeof statusRow>;
 
 /** What a node answered, or that it did not: then most figures are null. */
-function rowOf(response: Response<v1.INodeState> & { readonly name: string }) {
+export function statusRow(response: Response<v1.INodeState> & { readonly name: string }) {
   const error = "error" in response ? response.error.message : null;
   const state: v1.INodeState = "value" in response ? response.value : { role: "-", health: "unreachable" };
   const figure = (value: number | bigint | null | undefined) => (error === null ? num(value) : null);
@@ -76,6 +83,8 @@ function rowOf(response: Response<v1.INodeState> & { readonly name: string }) {
     virtualIps: virtualIpsOf(state),
     warnings: state.warnings ?? [],
     notes: state.notes ?? [],
+    /** `errors`, `warnings` and `notes`, with their codes. */
+    conditions: conditionsOf(response.name, state),
     /** Null for a node without a domain. */
     domain: domainOf(state),
     /** Null unless failovers are paused. */
@@ -83,6 +92,21 @@ function rowOf(response: Response<v1.INodeState> & { readonly name: string }) {
     /** Why the node could not be asked; null when it answered. */
     error,
   };
+}
+
+/** A node of an earlier release has only words. One of a later release may have codes that this program does not know. */
+function conditionsOf(node: string, state: v1.INodeState): Condition[] {
+  if (state.conditions?.length)
+    return state.conditions.map(
+      ({ code, severity, subject, text, next }) => ({ code, severity, subject, text, next }) as Condition,
+    );
+  const uncoded = (code: ConditionCode, lines: readonly string[] | null | undefined) =>
+    (lines ?? []).map((line) => completed(condition(code, line), node));
+  return [
+    ...uncoded("OLDER_NODE_ERROR", state.errors),
+    ...uncoded("OLDER_NODE_WARNING", state.warnings),
+    ...uncoded("OLDER_NODE_NOTE", state.notes),
+  ];
 }
 
 /** Older programs have no list. */
@@ -126,13 +150,17 @@ export async function collectStatus(cluster: AskedCluster): Promise<StatusRow[]>
     return state;
   });
   return responses
-    .map(rowOf)
-    .map((row) => ({ ...row, warnings: [...row.warnings, ...clockWarnings(row.node, clocks)] }))
+    .map(statusRow)
+    .map((row) => {
+      const skew = clockConditions(row.node, clocks);
+      const conditions = [...row.conditions, ...skew.map((each) => completed(each, row.node))];
+      return { ...row, warnings: [...row.warnings, ...skew.map(lineOf)], conditions };
+    })
     .sort(byNode);
 }
 
 /** A node whose clock is too far from another's gets a warning, unless more nodes agree with it than with that one. */
-export function clockWarnings(node: string, clocks: ReadonlyMap<string, ClockOffset>): string[] {
+export function clockConditions(node: string, clocks: ReadonlyMap<string, ClockOffset>): Condition[] {
   const against = (name: string) => {
     const own = clocks.get(name);
     return [...clocks].flatMap(([other, its]) => {
@@ -142,7 +170,7 @@ export function clockWarnings(node: string, clocks: ReadonlyMap<string, ClockOff
   };
   const own = against(node);
   const first = own.find(({ other }) => against(other).length <= own.length);
-  return first === undefined ? [] : [first.text];
+  return first === undefined ? [] : [condition("CLOCK_SKEW", first.text, "", CONDITIONS.CLOCK_SKEW.next)];
 }
 
 /** In the order of names; what has none comes last. */
@@ -153,18 +181,6 @@ export function byNode(a: { readonly node: string }, b: { readonly node: string 
 /** The name of the node that leads; undefined when none of them says so. */
 export async function leaderOf(cluster: AskedCluster): Promise<string | undefined> {
   return (await collectStatus(cluster)).find((row) => row.role === "leader")?.node;
-}
-
-/** True if the cluster has file nodes, and none that responds serves files. `endpoints` are those that respond. */
-export async function noNodeServes(
-  cluster: AskedCluster,
-  rows: readonly Pick<StatusRow, "roles" | "leaseLeftMs" | "shares">[],
-): Promise<boolean> {
-  if (cluster.endpoints.length === 0 || rows.some(servesFiles)) return false;
-  if (rows.some(({ roles }) => roles.includes("file-node"))) return true;
-  // Only the log knows whether the nodes that are down are file nodes.
-  const listed = await askAny(within(cluster, LOOK_MS), "ListNodes", { stale: true }).catch(() => null);
-  return listed?.nodes.some(({ shares }) => shares.length > 0) ?? false;
 }
 
 /** True if the cluster can change something at this moment; `endpoints` are those that answer. */

@@ -1,4 +1,5 @@
 import type { StatusRow } from "./status.js";
+import { type Condition, condition, CONDITIONS, lineOf } from "../wire/conditions.js";
 
 export interface VirtualIp {
   readonly address: string;
@@ -18,17 +19,42 @@ export function virtualIpOf(rows: readonly Row[]): VirtualIp | null {
   return all[0] ? { ...all[0], warning: all.find(({ warning }) => warning)?.warning ?? null } : null;
 }
 
+/** A condition for each virtual IP that no host has, or several. */
+export function virtualIpConditions(rows: readonly Row[]): Condition[] {
+  const addresses = new Set(rows.flatMap((row) => row.virtualIps).map(({ address }) => address));
+  return [...addresses].flatMap((address) => conditionOf(rows, address) ?? []);
+}
+
 function holdersOf(rows: readonly Row[], address: string): VirtualIp {
-  const told = rows.filter(({ virtualIps }) => virtualIps.some((each) => each.address === address));
-  const holders = told.filter((row) => heldBy(row).includes(address)).map(({ node }) => node);
-  // A node with an older configuration may hold it without saying so.
-  const isKnown = told.length === rows.filter(({ error }) => error === null).length;
-  let warning: string | null = null;
+  const found = conditionOf(rows, address);
+  return { address, holders: nodesHolding(rows, address), warning: found && lineOf(found) };
+}
+
+function nodesHolding(rows: readonly Row[], address: string): string[] {
+  return rows.filter((row) => heldBy(row).includes(address)).map(({ node }) => node);
+}
+
+function conditionOf(rows: readonly Row[], address: string): Condition | null {
+  const holders = nodesHolding(rows, address);
+  const subject = `address/${address}`;
   if (holders.length > 1)
-    warning = `the virtual IP ${address} is on several hosts (${holders.join(", ")}), which breaks clients' connections. Next: allow VRRP (IP protocol 112) between the hosts, and install the current bundle on each`;
-  else if (holders.length === 0 && isKnown)
-    warning = `no node that responds holds the virtual IP ${address}. Next: systemctl status keepalived, on each host`;
-  return { address, holders, warning };
+    return condition(
+      "VIRTUAL_IP_DUPLICATED",
+      `the virtual IP ${address} is on several hosts (${holders.join(", ")}), which breaks clients' connections`,
+      subject,
+      "allow VRRP (IP protocol 112) between the hosts, and install the current bundle on each",
+    );
+  // A node with an older configuration may hold it without saying so.
+  const isKnown = rows.every(
+    ({ error, virtualIps }) => error !== null || virtualIps.some((each) => each.address === address),
+  );
+  if (holders.length === 1 || !isKnown) return null;
+  return condition(
+    "VIRTUAL_IP_UNHELD",
+    `no node that responds holds the virtual IP ${address}`,
+    subject,
+    CONDITIONS.VIRTUAL_IP_UNHELD.next,
+  );
 }
 
 /** One virtual IP as `holdfast addresses` shows it; keys are those of the JSON. */

@@ -19,7 +19,7 @@ export interface CliContext extends AskedCluster {
   readonly stale: boolean;
   /** Certificates of this client; undefined: the cluster listens without TLS. */
   readonly tls: ClientTls | undefined;
-  /** Columns of the terminal, of which a table takes no more. */
+  /** Columns of the terminal, of which a table takes no more. Infinite for a pipe or a file, which get one line for each row. */
   readonly width: number;
   /** Data. Neither this nor `say` lets control characters through, but for newlines and tabs: pass names through `printable`. */
   out(text: string): void;
@@ -35,8 +35,8 @@ export interface GlobalOptions extends TlsFlags {
   readonly stale?: boolean;
 }
 
-/** Of a terminal as it comes, and of mails and tickets. */
-export const USUAL_WIDTH = 80;
+/** For a terminal that does not say how wide it is. */
+const USUAL_WIDTH = 80;
 
 /** Endpoints of the local cluster of `holdfast up`. */
 export const DEFAULT_ENDPOINTS = "127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403";
@@ -67,7 +67,7 @@ export function makeContext(
     fileTimeoutMs: parseDuration(options.timeout ?? "120s", "--timeout"),
     stale: options.stale ?? false,
     tls: readTls(options, env) ?? (savedTls && readTls(savedTls, {})),
-    width: Math.max(40, process.stdout.columns ?? (Number(env["COLUMNS"]) || USUAL_WIDTH)),
+    width: process.stdout.isTTY ? Math.max(40, process.stdout.columns || USUAL_WIDTH) : Infinity,
     out: (text) => void process.stdout.write(ended(isDocument ? printableJson(text) : printableLines(text))),
     say: (text) => void process.stderr.write(ended(printableLines(text))),
   };

@@ -1,4 +1,4 @@
-import { type CliContext, USUAL_WIDTH } from "./context.js";
+import type { CliContext } from "./context.js";
 import { isForPrograms, printDocument } from "./document.js";
 import { printable } from "../wire/format.js";
 import { fitted, wrapped } from "./fit.js";
@@ -62,7 +62,7 @@ export function renderTable<Row>(
   columns: readonly Column<Row>[],
   rows: readonly Row[],
   wide: boolean,
-  width = USUAL_WIDTH,
+  width = Infinity,
 ): string {
   const shown = columns.filter((column) => wide || column.wide !== true);
   const words = wide ? undefined : shown.find((column) => column.text === true);
@@ -97,6 +97,7 @@ export function renderTable<Row>(
 function withText(line: string, text: string, left: number, width: number, heading: boolean): string {
   const below = left < BESIDE_MIN;
   if (text === "" || (below && heading)) return line.trimEnd();
+  if (width === Infinity) return `${line}  ${text}`;
   if (below) return [line.trimEnd(), ...wrapped(text, width - 2).map((part) => `  ${part}`)].join("\n");
   const [first = "", ...more] = wrapped(text, left);
   const indent = " ".repeat(width - left);

@@ -6,7 +6,8 @@ import { failoverRow } from "../admin/failovers.js";
 import { eventsOfAll } from "../admin/read-events.js";
 import { type EventRow, merge } from "../admin/merge-events.js";
 import { hex, num } from "../wire/format.js";
-import { collectStatus, hasQuorum, noNodeServes, type StatusRow } from "../admin/status.js";
+import { clusterHealth, linesOnce } from "../admin/cluster-health.js";
+import type { StatusRow } from "../admin/status.js";
 import { heldBy, virtualIpOf } from "../admin/virtual-ip.js";
 import { headlineOf } from "./headline.js";
 import { HOUR_MS, LANE_KINDS, lanes } from "./lanes.js";
@@ -41,14 +42,13 @@ export class Collector {
 
   async picture(): Promise<Picture> {
     const { context } = this;
-    const responses = await collectStatus(context);
+    const { rows: responses, quorum, conditions } = await clusterHealth(context);
     const rows = responses.filter(({ node }) => node !== "");
     const reachable = rows.filter(({ error }) => error === null).map(({ address }) => address);
     const asked = within({ ...context, endpoints: reachable }, RESPONSE_TIMEOUT_MS);
     const ask = { stale: true };
     const none = { nodes: [], failovers: [] };
-    const [quorum, listed, failovers, waits] = await Promise.all([
-      hasQuorum(asked),
+    const [listed, failovers, waits] = await Promise.all([
       reachable.length === 0 ? none : askAny(asked, "ListNodes", ask).catch(() => none),
       reachable.length === 0 ? none : askAny(asked, "ListFailovers", ask).catch(() => none),
       this.waits(asked),
@@ -78,12 +78,13 @@ export class Collector {
       ...headlineOf({
         nodes,
         quorum,
-        noNodeServes: await noNodeServes(asked, rows),
+        noNodeServes: conditions.some(({ code }) => code === "NO_NODE_SERVES"),
         waits: waits.length,
         moves,
         underWay: inFlight,
         silence: responses[0]?.error ?? "",
       }),
+      conditions: linesOnce(conditions),
       nodes,
       virtualIp: virtualIpOf(rows),
       shares: shareViews(rows),

@@ -53,7 +53,7 @@ export function headlineOf(situation: Situation): { readonly headline: string; r
       ? `The cluster tolerates ${count(spare, down.length === 0 ? "node failure" : "more node failure")}.`
       : `If one more node fails, quorum is lost until ${down.length === 0 ? "it" : list(down, "or")} returns.`;
   if (down.length > 0) {
-    const move = moves.find(({ what }) => what.startsWith(`${down[0]} `));
+    const move = moves.find(({ from }) => from.length === 1 && from[0] === down[0]);
     const went = move === undefined ? "" : ` ${move.where}`;
     return { headline: `${list(down)} ${is(down)} down.${went}`, lead: next };
   }

@@ -23,6 +23,7 @@ export function moveView(record: Decoded<v1.IFailoverRecord>): MoveView {
   return {
     id: String(record.id),
     atMs: Date.parse(record.wallTime) || 0,
+    from: row.formerOwners,
     what: `${list(row.formerOwners)} ${what ?? `transferred ${noun}s`}`,
     where:
       moved === 0

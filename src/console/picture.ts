@@ -6,6 +6,8 @@ export interface Picture {
   /** A sentence on how the cluster is, and what follows from it. */
   readonly headline: string;
   readonly lead: string;
+  /** The list that `status` prints, the worst first. */
+  readonly conditions: readonly ConditionView[];
   readonly nodes: readonly NodeView[];
   /** Null if the cluster has none. `warning`: no host holds it, or several do. */
   readonly virtualIp: { readonly address: string; readonly warning: string | null } | null;
@@ -22,6 +24,16 @@ export interface Picture {
   readonly quorum: boolean;
   /** Why the viewer may not change the cluster; empty for an operator. */
   readonly forbidden: string;
+}
+
+export interface ConditionView {
+  readonly code: string;
+  readonly severity: string;
+  readonly subject: string;
+  readonly text: string;
+  readonly next: string;
+  /** The nodes that report it; none for a condition of the cluster. */
+  readonly nodes: readonly string[];
 }
 
 export interface NodeView {
@@ -162,6 +174,8 @@ export interface Holder {
 export interface MoveView {
   readonly id: string;
   readonly atMs: number;
+  /** The former owners. */
+  readonly from: readonly string[];
   /** What happened: "n3 failed". */
   readonly what: string;
   readonly where: string;

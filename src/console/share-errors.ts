@@ -55,5 +55,5 @@ export function inFormWords(thrown: unknown, settings: Readonly<Record<string, u
 
 /** Whether a node has not found the directory of a new share. */
 export function isMissing(error: unknown): boolean {
-  return /^\/.* at \S+: ENOENT/s.test(HoldfastError.from(error).message);
+  return HoldfastError.from(error).extras.errno === "ENOENT";
 }

@@ -18,6 +18,7 @@ import type {
   SpaceView,
 } from "./picture.js";
 import { inFormWords, isMissing, LABELS, OTHER_SETTINGS } from "./share-errors.js";
+import { type ConditionCode, lineOf, ofShare, withoutShare } from "../wire/conditions.js";
 
 /** Nodes respond within a second, also when their storage hangs. */
 const SPACE_MS = 3_000;
@@ -28,7 +29,7 @@ const NEW_ROOT = { uid: 0, gid: 0, mode: () => 0o755 };
 
 type Row = Pick<
   StatusRow,
-  "node" | "error" | "errors" | "warnings" | "shares" | "smbAddress" | "nfsAddress" | "webdavUrl"
+  "node" | "error" | "conditions" | "shares" | "smbAddress" | "nfsAddress" | "webdavUrl"
 >;
 
 /** Each share with the state of its mount on every host, and the addresses at which clients mount it. */
@@ -50,21 +51,27 @@ export function shareViews(rows: readonly Row[]): ShareView[] {
   });
 }
 
-/** The lines of `status` that begin with the share's name. Those that its mount tells are left out. */
+/** The page has other places for these: the state of the share's mount, and the reason why it is withheld. */
+const SHOWN_ELSEWHERE: readonly ConditionCode[] = [
+  "SHARE_CHECKING",
+  "SHARE_NOT_SERVED",
+  "STORAGE_STALLED",
+  "STORAGE_INCOHERENT",
+  "STORAGE_NOT_SHARED",
+  "SHARE_WITHHELD",
+  "SHARE_OVERLAPS",
+];
+
+/** The conditions whose subject is the share. */
 function warningsOf(rows: readonly Row[], share: string): ShareWarning[] {
-  const prefix = `share ${share}`;
   const serving = rows.filter(({ shares }) => shares.some(({ name }) => name === share));
   const nodesByText = new Map<string, Set<string>>();
-  for (const { node, errors, warnings, shares } of serving) {
-    const ofMount = shares.find(({ name }) => name === share)?.problem ?? "";
-    for (const line of [...errors, ...warnings]) {
-      const rest = line.startsWith(prefix) ? line.slice(prefix.length) : "";
-      if (!/^(:| has) /.test(rest)) continue;
-      const text = rest.startsWith(":") ? rest.slice(2) : `it${rest}`;
-      if (!ofMount.includes(text))
-        nodesByText.set(text, (nodesByText.get(text) ?? new Set<string>()).add(node));
+  for (const { node, conditions } of serving)
+    for (const each of conditions) {
+      if (each.subject !== ofShare(share) || SHOWN_ELSEWHERE.includes(each.code)) continue;
+      const text = lineOf({ ...each, text: withoutShare(each) });
+      nodesByText.set(text, (nodesByText.get(text) ?? new Set<string>()).add(node));
     }
-  }
   return [...nodesByText].map(([text, nodes]) => ({
     text,
     nodes: nodes.size === serving.length ? [] : [...nodes],

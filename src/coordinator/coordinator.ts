@@ -22,6 +22,7 @@ import { LeasePromises, type Revocation } from "./lease-promises.js";
 import { isFailoverPaused } from "./pause.js";
 import { respondToQuery } from "./state-queries.js";
 import { type Watch, WatchHub, type WatchSink } from "./watch-hub.js";
+import { type Condition, condition, ofNode } from "../wire/conditions.js";
 
 /** How often nodes that have registered, and departures, are looked at. */
 const LOOK_MS = 600;
@@ -387,15 +388,22 @@ export class Coordinator {
     return null;
   }
 
-  /** For `status`: the nodes that would lose their lease if one more coordinator stopped. */
-  warnings(): string[] {
-    return this.promises
+  /** Fences that fail, and the nodes that would lose their lease if one more coordinator stopped. */
+  conditions(): Condition[] {
+    const ungranted = this.promises
       .standing()
       .filter(({ node }) => node !== this.config.name)
       .filter(
         ({ node, heartbeatSilentMs }) => heartbeatSilentMs > LASTING_LEASES * this.promises.leaseMsOf(node),
       )
-      .map(({ node }) => `it grants ${node} no lease until it hears that node's heartbeats again`);
+      .map(({ node }) =>
+        condition(
+          "LEASE_NOT_GRANTED",
+          `it grants ${node} no lease until it hears that node's heartbeats again`,
+          ofNode(node),
+        ),
+      );
+    return [...this.fencing.conditions(), ...ungranted];
   }
 
   /** A stream of heartbeats ended, of the incarnation that sent the last one on it. */

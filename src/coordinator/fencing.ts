@@ -6,6 +6,7 @@ import type { CoordinatorConfig } from "./config.js";
 import { ownsNothing } from "./departures.js";
 import type { LeasePromises } from "./lease-promises.js";
 import { isFailoverPaused } from "./pause.js";
+import { type Condition, condition, ofNode } from "../wire/conditions.js";
 
 /** Asks the world outside to confirm that a node can do no more harm; resolves with what it did. */
 export type Fence = (node: string, incarnation: number) => Promise<string>;
@@ -188,12 +189,14 @@ export class Fencing {
     }
   }
 
-  /** For `status`: fences that fail, so that sessions wait. */
-  problems(): string[] {
+  /** Fences that fail, so that sessions wait. */
+  conditions(): Condition[] {
     if (!this.host.replica.leader().isLeader) return [];
     return [...this.failures]
       .filter(([node, { incarnation }]) => this.is(node, incarnation, v1.NodeStatus.NODE_UP))
-      .map(([node, { why }]) => `${node} cannot be fenced, so its sessions wait: ${why}`);
+      .map(([node, { why }]) =>
+        condition("FENCE_FAILING", `${node} cannot be fenced, so its sessions wait: ${why}`, ofNode(node)),
+      );
   }
 
   private async letIn(unfence: Unfence, node: string, incarnation: number): Promise<void> {

@@ -2,9 +2,8 @@ import type { Fence, Unfence } from "../coordinator/index.js";
 import type { StateView } from "../state/index.js";
 import { v1 } from "../wire/index.js";
 import type { StorageFence } from "./storage-fence.js";
-
-/** How the reason in a failover's record begins when a built-in fence has run. */
-const EVICTED = "evicted ";
+import { type Condition, condition, ofNode } from "../wire/conditions.js";
+import { evictionReason, isEviction } from "../wire/stored-texts.js";
 
 /** The label in which a node registers its mounts of a share, separated by blanks. */
 export function labelOf({ kind }: StorageFence, share: string): string {
@@ -13,9 +12,7 @@ export function labelOf({ kind }: StorageFence, share: string): string {
 
 /** The failovers in which a node's mounts were evicted, the latest first. */
 export function evictionsOf(state: StateView, node: string): v1.IFailoverRecord[] {
-  const evictions = [...state.failovers()].filter(
-    ({ from, reason }) => from === node && reason.startsWith(EVICTED),
-  );
+  const evictions = [...state.failovers()].filter((record) => record.from === node && isEviction(record));
   return evictions.sort((a, b) => b.id - a.id);
 }
 
@@ -45,7 +42,7 @@ export class Evictions {
         throw new Error(
           `the storage cannot distinguish ${node} from ${name}; each node needs a mount and an address of its own`,
         );
-    return EVICTED + (await this.storage.evict(identities));
+    return evictionReason(await this.storage.evict(identities));
   };
 
   readonly began = (node: string): void => this.storage.evictionBegan?.(this.identities(node));
@@ -59,18 +56,21 @@ export class Evictions {
     };
   }
 
-  /** For `status`: hosts that cannot mount. */
-  problems(): string[] {
+  /** The hosts that cannot mount. */
+  conditions(): Condition[] {
     if (this.storage.readmit === undefined) return [];
     return [...this.state().nodes()]
       .filter(({ name, status, incarnation, changedRevision }) => {
         if (status !== v1.NodeStatus.NODE_DOWN || this.readmitted.get(name) === incarnation) return false;
         return evictionsOf(this.state(), name)[0]?.revision === changedRevision;
       })
-      .map(
-        ({ name }) =>
+      .map(({ name }) =>
+        condition(
+          "HOST_REJECTED",
           `${this.identities(name).join(", ")} is in auth.reject until the node of ${name} runs again, ` +
-          `which needs no mount; on ${name}: systemctl start holdfast`,
+            `which needs no mount; on ${name}: systemctl start holdfast`,
+          ofNode(name),
+        ),
       );
   }
 

@@ -9,8 +9,9 @@ import { layoutLines } from "./colocation.js";
 import { evictIfCrashed } from "./crashed-mount.js";
 import { evictionsOf, labelOf } from "./evictions.js";
 import { type StorageFence, Unfenceable } from "./storage-fence.js";
+import { type Condition, condition } from "../wire/conditions.js";
 
-/** What the mounts of a node stand on. */
+/** The dependencies of `OwnMounts`. */
 export interface OwnMountsEnv {
   readonly node: string;
   readonly runtime: Runtime;
@@ -50,10 +51,10 @@ export class OwnMounts {
   /** By share: the latest call of `opened`. */
   private readonly openings = new Map<string, symbol>();
   private isChecking = false;
-  /** For `status`: the fence works, but slowly or not for good. */
-  warnings: readonly string[] = [];
-  /** For `status`: the pause to expect, if the storage runs on the cluster's hosts. */
-  notes: readonly string[] = [];
+  /** Why the fence works only slowly, or not for good. */
+  private warnings: readonly string[] = [];
+  /** The pause to expect, if the storage runs on the cluster's hosts. */
+  private notes: readonly string[] = [];
   /** What had been applied when a mount last answered. */
   private workedRevision = 0;
 
@@ -116,18 +117,22 @@ export class OwnMounts {
     return this.env.labels[labelOf(this.env.storage, share)]?.split(" ") ?? [];
   }
 
-  /** For `status`. `isOut`: the node serves nothing at present. `automatic`: a mount point that needs no operator. */
-  problems(isOut: boolean, automatic = ""): string[] {
+  /** `isOut`: the node serves nothing at present. `automatic`: a mount point that needs no operator. */
+  conditions(isOut: boolean, automatic = ""): Condition[] {
     const { node } = this.env;
-    const problems = [...this.troubles.values()];
+    const found = [
+      ...[...this.troubles.values()].map((text) => condition("FENCE_UNUSABLE", text)),
+      ...this.warnings.map((text) => condition("FENCE_LIMITED", text)),
+      ...this.notes.map((text) => condition("STORAGE_COLOCATED", text)),
+    ];
     const eviction = isOut ? this.eviction : undefined;
     const manual = [...this.current.values()].filter(({ point }) => point !== automatic);
-    if (eviction === undefined || (automatic !== "" && manual.length === 0)) return problems;
+    if (eviction === undefined || (automatic !== "" && manual.length === 0)) return found;
     const points = new Set(manual.map(({ point }) => quoted(point)));
     // With -f, calls that hang in the old mount end. The node waits for them before it serves again.
     const commands = [...points].map((point) => `umount -fl ${point}; mount ${point}`).join("; ");
     const cure = containerCure(node, process.env) ?? `on ${node}: ${commands || "mount -a"}`;
-    return [`its mount was evicted (failover ${eviction.id}); ${cure}`, ...problems];
+    return [condition("MOUNT_EVICTED", `its mount was evicted (failover ${eviction.id}); ${cure}`), ...found];
   }
 
   private isCurrent(identity: string): boolean {

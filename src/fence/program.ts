@@ -6,12 +6,13 @@ export interface Outcome {
   readonly failure: string;
   readonly stdout: string;
   readonly stderr: string;
+  /** Only of a program that has failed by itself. */
+  readonly exitCode?: number;
+  readonly timedOut?: boolean;
 }
 
 /** Runs a program without a shell. Never rejects. */
 export type Run = (command: readonly string[], timeoutMs: number) => Promise<Outcome>;
-
-export const TIMED_OUT = "timed out";
 
 /** Of each stream; a list of all clients of a large volume fits. */
 const OUTPUT_MAX = 4 * 1024 * 1024;
@@ -32,17 +33,21 @@ export const runProgram: Run = ([program = "", ...args], timeoutMs) =>
       child[stream]?.setEncoding("utf8").on("data", (text: string) => {
         output[stream] += text.slice(0, OUTPUT_MAX - output[stream].length);
       });
-    const end = (failure: string) => {
+    const end = (failure: string, how: Pick<Outcome, "exitCode" | "timedOut"> = {}) => {
       clearTimeout(timer);
       if (pid !== undefined) running.delete(pid);
-      resolve({ failure, ...output });
+      resolve({ failure, ...output, ...how });
     };
     const timer = setTimeout(() => {
       if (pid !== undefined) endGroup(pid);
-      end(`${TIMED_OUT} after ${timeoutMs} ms`);
+      end(`timed out after ${timeoutMs} ms`, { timedOut: true });
     }, timeoutMs);
     child.on("error", (error) => end(error.message));
-    child.on("close", (code, signal) => end(code === 0 ? "" : `ended with ${signal ?? `exit code ${code}`}`));
+    child.on("close", (exitCode, signal) => {
+      if (exitCode === null) end(`ended with ${signal}`);
+      else if (exitCode === 0) end("");
+      else end(`ended with exit code ${exitCode}`, { exitCode });
+    });
   });
 
 /** Kills what `runProgram` has started and is not over. */

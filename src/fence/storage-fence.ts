@@ -1,7 +1,7 @@
 import type { Mount } from "../vfs/shares/mounts.js";
 import type { Layout } from "./colocation.js";
 import type { MarkDownEnv } from "./mark-down.js";
-import { type Run, said, TIMED_OUT } from "./program.js";
+import { type Run, said } from "./program.js";
 
 /** A fence that evicts a host's mounts at the storage. Errors and warnings are one line for an operator. */
 export interface StorageFence {
@@ -53,8 +53,7 @@ export function tool(run: Run, command: readonly string[], timeoutMs: number, ad
   return async (...words) => {
     const outcome = await run([...command, ...words], timeoutMs);
     if (outcome.failure === "") return outcome.stdout;
-    if (outcome.failure.startsWith(TIMED_OUT))
-      throw new Error(`${command[0]} ${words.join(" ")}: ${outcome.failure}`);
+    if (outcome.timedOut) throw new Error(`${command[0]} ${words.join(" ")}: ${outcome.failure}`);
     // These tools log first, and say last what went wrong.
     const last = outcome.stderr.trim().split("\n").at(-1) ?? "";
     const why = [outcome.failure, said({ ...outcome, stderr: last })]

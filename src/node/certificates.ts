@@ -8,6 +8,7 @@ import { type ChannelSecurity, grpcOnly, noSecurity, securityOf } from "../wire/
 import type { NodeConfig } from "./config.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 import type { MakeTlsServer } from "../rpc/server/connections.js";
+import { type Condition, conditionIf } from "../wire/conditions.js";
 
 type Tls = NonNullable<NodeConfig["tls"]>;
 
@@ -116,6 +117,10 @@ export class Certificates {
     return this.daysLeft() < 0
       ? `the certificate expired at ${date}: new connections fail until it is renewed`
       : `the certificate expires at ${date}: renew it (tls.cert, tls.key, tls.ca)`;
+  }
+
+  conditions(): Condition[] {
+    return conditionIf(this.unfit === "" ? "CERTIFICATE_EXPIRING" : "CERTIFICATE_UNUSABLE", this.problem());
   }
 
   /** Throws, and changes nothing, where they do not fit together. */

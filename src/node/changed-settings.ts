@@ -3,6 +3,7 @@ import type { v1 } from "../wire/index.js";
 import { configSchema } from "./config-schema.js";
 import type { NodeConfig } from "./config.js";
 import { fieldsOf, isMapping } from "./schema/structure.js";
+import { type Condition, condition } from "../wire/conditions.js";
 
 /** A running node takes up the operators and the groups of keys. Shares and members have rules of their own. */
 const NOT_COMPARED = [
@@ -15,7 +16,7 @@ const NOT_COMPARED = [
 ];
 
 /** A warning of the fields and sections in which two configurations differ, and which a node reads only at its start. */
-export function changedSettings(before: NodeConfig, after: NodeConfig): string[] {
+export function changedSettings(before: NodeConfig, after: NodeConfig): Condition[] {
   const compare = (
     schema: Parameters<typeof fieldsOf>[0],
     a: unknown,
@@ -32,7 +33,12 @@ export function changedSettings(before: NodeConfig, after: NodeConfig): string[]
   const changed = compare(configSchema, before, after, "");
   return changed.length === 0
     ? []
-    : [`the change of ${changed.join(", ")} takes effect when the node restarts`];
+    : [
+        condition(
+          "RESTART_NEEDED",
+          `the change of ${changed.join(", ")} takes effect when the node restarts`,
+        ),
+      ];
 }
 
 /** A warning of members that were added, removed or moved in the file, unless the cluster has them so. */
@@ -40,7 +46,7 @@ export function changedMembers(
   before: NodeConfig,
   after: NodeConfig,
   inCluster: readonly v1.IMemberRecord[],
-): string[] {
+): Condition[] {
   const entryOf = ({ cluster }: NodeConfig, name: string) =>
     cluster.members.find((each) => each.name === name);
   const names = new Set([before, after].flatMap(({ cluster }) => cluster.members.map(({ name }) => name)));
@@ -53,6 +59,11 @@ export function changedMembers(
   });
   if (changed.length === 0) return [];
   return [
-    `the change of ${changed.join(", ")} in cluster.members does not change the members of the running cluster. Next: holdfast members`,
+    condition(
+      "SETTING_IGNORED",
+      `the change of ${changed.join(", ")} in cluster.members does not change the members of the running cluster`,
+      "",
+      "holdfast members",
+    ),
   ];
 }

@@ -22,6 +22,7 @@ import { withoutOverlaps } from "./shares/overlap.js";
 import { startedConfigFile } from "./started-config.js";
 import { STDOUT } from "../runtime/log-sink.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
+import { lineOf } from "../wire/conditions.js";
 
 /**
  * What `holdfast node --check` says of a configuration, in lines: read as a start would read it, with its certificates, its users
@@ -58,8 +59,8 @@ export function checkedConfig(sources: ConfigSources): readonly string[] {
     ...withheld.map(({ why }) => why),
     ...namedAlike(config),
     ...unappliedShares(config, started),
-    ...changedSettings(started, config),
-    ...idleShareSettings(config.shares),
+    ...changedSettings(started, config).map(lineOf),
+    ...idleShareSettings(config.shares).map(lineOf),
     ...auditProblem(config),
     ...(users?.latin1
       ? [
@@ -70,7 +71,7 @@ export function checkedConfig(sources: ConfigSources): readonly string[] {
       config,
       users && { members: users.users.values(), source: "the users file" },
     ).warnings(config),
-    ...hostIdsWarnings(config),
+    ...hostIdsWarnings(config).map(lineOf),
     ...exportWarnings(config, users && exportUsers(config, users)),
     ...openToAnybody(config),
   ];
@@ -102,7 +103,7 @@ function unappliedShares(config: NodeConfig, started: NodeConfig): string[] {
       reloadedShares(started.shares, config.shares),
       records,
       config,
-    );
+    ).map(lineOf);
   } catch (error) {
     return [
       `the cluster stores settings of shares that may hide this file's, and ${file} cannot be read: ${(error as Error).message}`,

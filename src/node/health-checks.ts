@@ -2,9 +2,16 @@ import { realClock } from "../runtime/index.js";
 import { v1 } from "../wire/index.js";
 import type { CheckResult, HealthChecks } from "./health.js";
 import type { NodeView } from "./node-state.js";
+import { type Condition, type ConditionCode, lineOf } from "../wire/conditions.js";
 
 /** Above this a restart is the better way: the loop is stuck in something that will not end. */
 const LOOP_DEAD_MS = 10_000;
+
+/** The lease has a check of its own. A stuck operation names a file, and the checks need no login. */
+const NOT_IN_SHARES: readonly ConditionCode[] = ["LEASE_NOT_HELD", "NOT_SERVING", "OPERATION_STUCK"];
+
+const isAboutShares = ({ code, severity }: Condition) =>
+  severity === "error" && !NOT_IN_SHARES.includes(code);
 
 /** The checks of /livez and /readyz. */
 export function addHealthChecks(health: HealthChecks, view: NodeView): void {
@@ -50,7 +57,7 @@ export function addHealthChecks(health: HealthChecks, view: NodeView): void {
   // Doubts are told and take no node out of traffic: all of them may share the storage that is in doubt.
   health.add("ready", "shares", () => ({
     ok: true,
-    text: view.shareDoubts().join("; ") || "nothing is wrong",
+    text: view.conditions().filter(isAboutShares).map(lineOf).join("; ") || "nothing is wrong",
   }));
   health.add("ready", "registered", () => {
     const ok = replica.state.node(view.config.name)?.status === v1.NodeStatus.NODE_UP;

@@ -9,6 +9,7 @@ import type { Runtime } from "../runtime/api.js";
 import { v1 } from "../wire/index.js";
 import type { NodeConfig } from "./config.js";
 import { isQualified } from "./principals.js";
+import { type Condition, condition, ofShare } from "../wire/conditions.js";
 
 /** A peer whose lookup times out still responds, with its last ids. */
 const PEER_TIMEOUT_MS = LOOKUP_TIMEOUT_MS + 2_000;
@@ -87,12 +88,15 @@ export function hostIdsWarnings({
   domain,
   hostIds,
   shares,
-}: Pick<NodeConfig, "domain" | "hostIds" | "shares">): string[] {
+}: Pick<NodeConfig, "domain" | "hostIds" | "shares">): Condition[] {
   if (domain === undefined || hostIds) return [];
   return shares
     .filter(({ modes }) => modes)
-    .map(
-      ({ name }) =>
+    .map(({ name }) =>
+      condition(
+        "HOST_IDS_FAULT",
         `share ${name} has modes, and without hostIds all users of ${domain.name} are the same nobody there. See docs/operating/domain.md`,
+        ofShare(name),
+      ),
     );
 }

@@ -16,12 +16,13 @@ import { restReason } from "../fence/rest.js";
 import { isSilent } from "../fence/silence.js";
 import type { StorageFence } from "../fence/storage-fence.js";
 import { sleep } from "../runtime/wait.js";
+import { type Condition, conditionIf } from "../wire/conditions.js";
 
 const RETRY_MS = 500;
 /** An upgrade installs the remount unit while the node runs. */
 const UNIT_CHECK_MS = 5_000;
 
-/** What a node's fence stands on. */
+/** The dependencies of a node's fence. */
 interface FenceParts {
   readonly config: NodeConfig;
   readonly runtime: Runtime;
@@ -146,18 +147,18 @@ export class NodeFence {
     this.mounts?.nextIncarnation();
   }
 
-  /** For `status`. */
-  problems(): string[] {
+  conditions(): Condition[] {
     const { cause = "", failure = "" } = this.automatic?.remounts ?? {};
     const remount = cause && `${cause}; the host mounts it again${failure && `, so far in vain: ${failure}`}`;
     const automatic = this.remountWarning === "" ? this.automatic?.point : "";
-    const ofOthers = this.parts.replica.leader().isLeader ? this.evictions?.problems() : undefined;
+    const ofOthers = this.parts.replica.leader().isLeader ? this.evictions?.conditions() : undefined;
     return [
-      remount,
-      this.rest,
-      ...(this.mounts?.problems(this.isOut, automatic) ?? []),
+      ...conditionIf("REMOUNTING", remount),
+      ...conditionIf("NODE_RESTING", this.rest),
+      ...(this.mounts?.conditions(this.isOut, automatic) ?? []),
       ...(ofOthers ?? []),
-    ].filter(Boolean);
+      ...conditionIf("FENCE_LIMITED", this.remountWarning),
+    ];
   }
 
   private get isOut(): boolean {
@@ -169,15 +170,6 @@ export class NodeFence {
     const { config, runtime, replica } = this.parts;
     if (this.automatic === null) return "";
     return restReason(replica.state, config.name, config.fence.restMs, runtime.clock.wallMs());
-  }
-
-  /** For `status` too, but the node is healthy all the same. */
-  warnings(): readonly string[] {
-    return [...(this.mounts?.warnings ?? []), this.remountWarning].filter(Boolean);
-  }
-
-  notes(): readonly string[] {
-    return this.mounts?.notes ?? [];
   }
 
   close(): void {

@@ -1,5 +1,4 @@
 import type { Replica } from "../replica/api.js";
-import { DISK_LOW, NO_LEADER } from "../replica/health.js";
 import { clusterVersionOf, NEWEST_LEVEL } from "../state/index.js";
 import { FORMAT_VERSION } from "../storage/index.js";
 import { memberName } from "../admin-server/members.js";
@@ -11,12 +10,21 @@ import type { WatchdogClient } from "./watchdog.js";
 import type { NodeConfig } from "./config.js";
 import type { LoopDelay } from "./loop-delay.js";
 import { ignoredUsers } from "./open-users.js";
-import { faultWarnings, linkProblems } from "./partial-faults.js";
+import { faultConditions } from "./partial-faults.js";
 import type { Rights } from "./rights.js";
 import { clientAddresses } from "./shares/share-states.js";
 import { sharesDigest } from "./shares/share-catalog.js";
 import type { Roles } from "./start-roles.js";
 import { build, version } from "../runtime/version.js";
+import {
+  completed,
+  type Condition,
+  condition,
+  conditionIf,
+  lineOf,
+  type ReportsConditions,
+  type Severity,
+} from "../wire/conditions.js";
 
 /** A node as `GetStatus`, health checks and gauges see it. */
 export interface NodeView
@@ -25,10 +33,7 @@ export interface NodeView
     | "incarnation"
     | "leaseLeftMs"
     | "withheld"
-    | "shareDoubts"
-    | "stuckOperations"
-    | "warnings"
-    | "notes"
+    | "conditions"
     | "shareStates"
     | "measuredSpace"
     | "needsAddress"
@@ -38,11 +43,12 @@ export interface NodeView
   readonly replica: Replica;
   readonly loopDelay: LoopDelay;
   /** Null without TLS. */
-  readonly certificates: Pick<Certificates, "problem" | "daysLeft"> | null;
+  readonly certificates: Pick<Certificates, "problem" | "conditions" | "daysLeft"> | null;
   readonly watchdog: Pick<WatchdogClient, "problem">;
   readonly users: Pick<Users, "digest" | "problem" | "inFile">;
-  readonly domain?: Pick<Domain, "problems" | "kerberos"> | undefined;
-  readonly rights: Pick<Rights, "digest" | "problem">;
+  readonly domain?: Pick<Domain, "conditions" | "kerberos"> | undefined;
+  readonly rights: Pick<Rights, "digest" | "conditions">;
+  readonly virtualIps: ReportsConditions;
   stopping(): boolean;
 }
 
@@ -54,9 +60,10 @@ export function nodeState(view: NodeView): v1.INodeState {
   const leader = replica.leader();
   const loopP99Ms = loopDelay.percentileMs(99);
   const lease = view.leaseLeftMs();
-  const errors = [...status.errors];
-  if (lease !== undefined && lease <= 0) errors.push("the node lease is not held: files are not served");
-  errors.push(...ownProblems(view));
+  const conditions = conditionsOf(view);
+  const linesOf = (...severities: Severity[]) =>
+    conditions.filter(({ severity }) => severities.includes(severity)).map(lineOf);
+  const errors = linesOf("critical", "error");
   const learner = raft.config.learners.includes(raft.id) || raft.config.learnersNext.includes(raft.id);
   const exported = new Set(config.shares.flatMap(({ name, nfs }) => (nfs?.length ? [name] : [])));
   return {
@@ -105,8 +112,9 @@ export function nodeState(view: NodeView): v1.INodeState {
     sharesDigest: sharesDigest(config.shares),
     certificateDaysLeft: view.certificates?.daysLeft() ?? 0,
     shares: view.shareStates().map((state) => ({ ...state, nfs: exported.has(state.name ?? "") })),
-    warnings: [...view.warnings(), ...faultWarnings(replica, config.name)],
-    notes: [...view.notes()],
+    warnings: linesOf("warning"),
+    notes: linesOf("note"),
+    conditions: conditions.map((each) => completed(each, config.name)),
     ...clientAddresses(config),
     domain: domainState(view),
     pause: replica.state.cluster().pause ?? null,
@@ -116,33 +124,30 @@ export function nodeState(view: NodeView): v1.INodeState {
 function domainState({ config, domain }: NodeView): v1.IDomainState | null {
   if (config.domain === undefined || domain === undefined) return null;
   const kerberos = (["cifs", "HTTP"] as const).filter((service) => domain.kerberos(service) !== null);
-  return { name: config.domain.name, kerberos, winbind: config.domain.winbind, problems: domain.problems };
+  return {
+    name: config.domain.name,
+    kerberos,
+    winbind: config.domain.winbind,
+    problems: domain.conditions().map(lineOf),
+  };
 }
 
-/** What is wrong with the process itself. */
-function ownProblems(view: NodeView): string[] {
-  const { config, loopDelay } = view;
-  const problems = linkProblems(view.replica, config.name);
-  const why = view.withheld();
-  if (why !== "") problems.push(`not serving: ${why}`);
-  const certificate = view.certificates?.problem() ?? "";
-  if (certificate !== "") problems.push(certificate);
-  const watchdog = view.watchdog.problem();
-  if (watchdog !== "") problems.push(watchdog);
-  problems.push(...view.shareDoubts(), ...view.stuckOperations());
-  const ofAccess = [view.users.problem, view.rights.problem, ignoredUsers(config, view.replica.state)];
-  problems.push(...ofAccess.filter((problem) => problem !== ""), ...(view.domain?.problems ?? []));
-  const loopP99Ms = loopDelay.percentileMs(99);
-  if (loopP99Ms > config.options.loopDelayDegradedMs)
-    problems.push(`the event loop runs ${Math.round(loopP99Ms)} ms late`);
-  return problems;
-}
-
-/** What is wrong here besides what has a kind of event of its own: no leader, no lease, a full disk. */
-export function otherProblems(view: NodeView): string[] {
-  const told = view.replica.status().errors.filter((text) => text !== NO_LEADER && text !== DISK_LOW);
-  // Every start checks its shares: that is worth an event only when it takes long.
-  const checking = view.shareStates().filter(({ health }) => health === "checking");
-  const expected = checking.map(({ name }) => `not serving: checking share ${name}`);
-  return [...told, ...ownProblems(view).filter((text) => !expected.includes(text))];
+/** The conditions of all parts of this node. A new part gets a line here, or in `Roles.conditions` if it belongs to a role. */
+export function conditionsOf(view: NodeView): Condition[] {
+  const { config, replica } = view;
+  const loopP99Ms = view.loopDelay.percentileMs(99);
+  const isLate = loopP99Ms > config.options.loopDelayDegradedMs;
+  return [
+    ...replica.conditions(),
+    ...view.conditions(),
+    ...faultConditions(replica, config.name),
+    ...(view.certificates?.conditions() ?? []),
+    ...conditionIf("WATCHDOG_FAULT", view.watchdog.problem()),
+    ...conditionIf("USERS_FILE_INVALID", view.users.problem),
+    ...view.rights.conditions(),
+    ...conditionIf("USERS_IGNORED", ignoredUsers(config, replica.state)),
+    ...(view.domain?.conditions() ?? []),
+    ...view.virtualIps.conditions(),
+    ...(isLate ? [condition("EVENT_LOOP_SLOW", `the event loop runs ${Math.round(loopP99Ms)} ms late`)] : []),
+  ];
 }

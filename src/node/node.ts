@@ -19,7 +19,7 @@ import { addHealthChecks } from "./health-checks.js";
 import { startHttpServer, type HttpServer } from "./http-server.js";
 import { LoopDelay } from "./loop-delay.js";
 import { memberName } from "../admin-server/members.js";
-import { type NodeView, nodeState, otherProblems } from "./node-state.js";
+import { conditionsOf, type NodeView, nodeState } from "./node-state.js";
 import { thisHost } from "./virtual-ips/host.js";
 import { VirtualIps } from "./virtual-ips/virtual-ips.js";
 import { openNodeStorage } from "./open-storage.js";
@@ -54,6 +54,8 @@ import type { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
 import { NOTABLE_KINDS } from "../wire/notable-events.js";
 import { services } from "../wire/services.js";
+import { type Condition } from "../wire/conditions.js";
+import { ClusterWatch } from "./cluster-watch.js";
 
 /** The log file shares its disk with the Raft log. */
 const LOG_ROTATE_BYTES = 64 * 1024 * 1024;
@@ -255,9 +257,18 @@ async function assemble(
     users,
     domain,
     rights,
+    virtualIps,
     stopping: () => stopping,
   };
-  const notes = noteChanges(view, events, () => space.full);
+  const ownState = () => virtualIps.addTo(nodeState(view));
+  const cluster = new ClusterWatch({
+    node: config.name,
+    replica,
+    scheduler: realScheduler,
+    ownState,
+  });
+  const conditions = () => [...conditionsOf(view), ...cluster.conditions()];
+  const notes = noteChanges(view, events, () => space.full, conditions);
   notes.note("node-started", `${config.name} started, version ${version}`);
   undo.add("notes", () => notes.stop());
   const admin = {
@@ -268,7 +279,7 @@ async function assemble(
     leaders,
     transfers: roles.transfers,
     timeoutMs: config.options.proposalTimeoutMs,
-    nodeState: () => virtualIps.addTo(nodeState(view)),
+    nodeState: ownState,
     storage,
     usedNumbers: () => storage.metPeers(),
     rejectedOpens: () => roles.rejectedOpens(),
@@ -291,7 +302,7 @@ async function assemble(
     ),
   };
   grpc.add({ name: "Admin", definition: services.Admin, handlers });
-  metrics = metricsText(meter, view, virtualIps, () => log.droppedLines());
+  metrics = metricsText(meter, view, virtualIps, conditions, () => log.droppedLines());
   addHealthChecks(health, view);
   const guard = new RpcGuard(policyOf(config, replica, rights), runtime);
   rights.onChange(() => guard.recheck());
@@ -312,6 +323,7 @@ async function assemble(
   );
   undo.add("telling its address", tellOwnAddress(config, replica, realScheduler, log));
   undo.add("replacements", followReplacements(config, replica, realScheduler, fatal));
+  undo.add("watching the cluster", cluster.start());
   roles.begin();
   started = true;
   log.info({ grpcPort, httpPort: http.port }, "listening");
@@ -358,8 +370,13 @@ async function assemble(
   };
 }
 
-/** Lets the node note what it sees by itself: who leads, its lease, its disk, and what `status` would show as an error. */
-function noteChanges(view: NodeView, ring: EventRing, diskFull: () => boolean): NodeNotes {
+/** Lets the node note what it sees by itself: who leads, its lease, its disk, and the conditions that begin and end. */
+function noteChanges(
+  view: NodeView,
+  ring: EventRing,
+  diskFull: () => boolean,
+  conditions: () => readonly Condition[],
+): NodeNotes {
   const { config, replica } = view;
   const configured = new Map(config.cluster.members.map(({ raftId, name }) => [String(raftId), name]));
   return new NodeNotes({
@@ -374,7 +391,7 @@ function noteChanges(view: NodeView, ring: EventRing, diskFull: () => boolean): 
     leaseLeftMs: () => view.leaseLeftMs(),
     withheld: () => view.withheld(),
     diskFull,
-    problems: () => otherProblems(view),
+    conditions,
   });
 }
 

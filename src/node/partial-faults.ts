@@ -4,6 +4,7 @@ import type { Lag, Replica } from "../replica/api.js";
 import type { Meter } from "../runtime/api.js";
 import type { StateView } from "../state/index.js";
 import { duration } from "../wire/format.js";
+import { type Condition, condition, CONDITIONS, ofNode } from "../wire/conditions.js";
 
 /** A shorter lag is part of ordinary work. */
 const LAG_MS = 3_000;
@@ -15,32 +16,43 @@ const NOT_FAILURES: ReadonlySet<string> = new Set([LEAVING, "restarted", "adopte
 
 type Observed = Pick<Replica, "health" | "state">;
 
-/** These make the node degraded. */
-export function linkProblems(replica: Observed, node: string): string[] {
-  const { cutOffFrom, isIsolated } = replica.health();
-  if (isIsolated) return [`${node} receives nothing from any other member`];
-  return cutOffFrom.map((peer) => `the link from ${peer} to ${node} is broken: other members hear ${peer}`);
-}
-
-export function faultWarnings(replica: Observed, node: string): string[] {
-  const { slowDiskMs, lags } = replica.health();
-  const warnings = lags.filter(isNotable).map(({ name, forMs, fault }) => {
+export function faultConditions(replica: Observed, node: string): Condition[] {
+  const { cutOffFrom, isIsolated, slowDiskMs, lags } = replica.health();
+  const found = isIsolated
+    ? [condition("NODE_ISOLATED", `${node} receives nothing from any other member`)]
+    : cutOffFrom.map((peer) =>
+        condition(
+          "LINK_BROKEN",
+          `the link from ${peer} to ${node} is broken: other members hear ${peer}`,
+          ofNode(peer),
+        ),
+      );
+  for (const { name, forMs, fault } of lags.filter(isNotable)) {
     const cause =
       fault === "disk"
         ? "its log disk is slow or hangs"
         : fault === "pace"
           ? "its link or its host is too slow"
           : "it is busy, or receives a snapshot";
-    return `${name} lags ${duration(forMs)} behind the log: ${cause}`;
-  });
-  if (slowDiskMs > 0)
-    warnings.push(
-      `a write to its log takes ${duration(slowDiskMs)}, which delays clients. Next: check the disk of its data directory`,
+    found.push(
+      condition("NODE_LAGS", `${name} lags ${duration(forMs)} behind the log: ${cause}`, ofNode(name)),
     );
+  }
+  if (slowDiskMs > 0) {
+    const text = `a write to its log takes ${duration(slowDiskMs)}, which delays clients`;
+    found.push(condition("DATA_DISK_SLOW", text, "", CONDITIONS.DATA_DISK_SLOW.next));
+  }
   const failovers = recentFailovers(replica.state, node);
   if (failovers >= FAILOVERS_MAX)
-    warnings.push(`it has failed over ${failovers} times within an hour. Next: holdfast failovers`);
-  return warnings;
+    found.push(
+      condition(
+        "REPEATED_FAILOVERS",
+        `it has failed over ${failovers} times within an hour`,
+        "",
+        "holdfast failovers",
+      ),
+    );
+  return found;
 }
 
 export function faultGauges(meter: Meter, replica: Observed, node: string): void {

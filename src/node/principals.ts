@@ -2,6 +2,7 @@
 import { groupKey, type Membership, plainName, plainPrincipal } from "../auth/users/users-file.js";
 import { NFS_SYS } from "../wire/caller.js";
 import { parseSid } from "../wire/sid.js";
+import { type Condition, condition, conditionIf, lineOf, ofShare } from "../wire/conditions.js";
 
 /** The principal of every gRPC client where there is no `tls`. */
 export const ANONYMOUS = "anonymous";
@@ -89,15 +90,17 @@ export class AccountCheck {
     return this.users.get(plainName(entry))?.principal ?? group;
   }
 
-  /** A line for each doubtful entry in any list of a configuration. */
-  warnings({ shares, tls, domain, console }: Lists): string[] {
-    const lines = (where: string, list: readonly string[]) =>
-      this.doubts(list).map(({ entry, why }) => `${where}: ${entry} ${why}`);
+  /** A condition for each doubtful entry in any list of a configuration. */
+  conditions({ shares, tls, domain, console }: Lists): Condition[] {
+    const lines = (where: string, list: readonly string[], subject = "") =>
+      this.doubts(list).map(({ entry, why }) =>
+        condition("ACCOUNT_DOUBTFUL", `${where}: ${entry} ${why}`, subject),
+      );
     const misspelled = (where: string, list: readonly string[], why: (name: string) => string) =>
-      list.flatMap((name) => (why(name) === "" ? [] : [`${where}: ${name} ${why(name)}`]));
+      list.flatMap((name) => conditionIf("ACCOUNT_DOUBTFUL", why(name) && `${where}: ${name} ${why(name)}`));
     return [
       ...shares.flatMap(({ name, users = [], writers = [] }) =>
-        lines(`share ${name}`, [...users, ...writers]),
+        lines(`share ${name}`, [...users, ...writers], ofShare(name)),
       ),
       ...lines("domain.administrators", domain?.administrators ?? []),
       ...misspelled("console.operators", console?.operators ?? [], (name) => this.asConsoleOperator(name)),
@@ -107,6 +110,11 @@ export class AccountCheck {
           : "",
       ),
     ];
+  }
+
+  /** The same as lines, for commands that check a configuration. */
+  warnings(lists: Lists): string[] {
+    return this.conditions(lists).map(lineOf);
   }
 
   private doubtOf(entry: string, list: ReadonlySet<string>): Omit<Doubt, "entry"> | null {

@@ -21,7 +21,7 @@ import { changedMembers, changedSettings } from "./changed-settings.js";
 import { fieldsWith } from "./schema/share.js";
 import { copyDefinitions } from "./shares/definitions-copy.js";
 import { idleShareSettings, reloadedShares, unappliedShareSettings } from "./shares/unapplied.js";
-import { exportWarnings, principalOfAccount } from "./shares/nfs-exports.js";
+import { exportConditions, principalOfAccount } from "./shares/nfs-exports.js";
 import { type Aliases, aliasesOf, overlapOf } from "./shares/overlap.js";
 import {
   type Catalog,
@@ -33,6 +33,7 @@ import {
   withoutDoubted,
 } from "./shares/share-catalog.js";
 import { rightsDigest, rightsOf } from "./shares/share-settings.js";
+import { type Condition, conditionIf, lineOf } from "../wire/conditions.js";
 
 /** The part of a configuration that says who may do what. */
 interface Rules {
@@ -58,8 +59,8 @@ export class Rights {
   private members: () => Iterable<v1.IMemberRecord> = () => [];
   private inForce: Catalog;
   private readonly host: Host;
-  /** Null: something has changed since they were asked for. */
-  private doubts: readonly string[] | null = null;
+  /** The conditions that follow from the settings and the users. Null: those have changed since. */
+  private doubts: readonly Condition[] | null = null;
   /** By share. */
   private readonly aliases = new Map<string, Aliases>();
   /** By share: why its protection is in doubt. */
@@ -248,23 +249,28 @@ export class Rights {
     return new AccountCheck(this.lists, { members, source: "the cluster", awaitsOperators: true });
   }
 
-  /** Shares that are withheld, entries of lists that may not mean what they seem to, and settings that have no effect. */
-  get warnings(): readonly string[] {
+  /** A file that is not in force, shares that are withheld, entries of lists that may not mean what they seem to, and settings that have no effect. */
+  conditions(): Condition[] {
     this.doubts ??= [
-      ...this.accountCheck().warnings(this.lists),
-      ...this.exportWarnings(this.inForce.shares),
+      ...this.accountCheck().conditions(this.lists),
+      ...this.exportConditions(this.inForce.shares),
       ...idleShareSettings(this.inForce.shares),
       ...hostIdsWarnings({ ...this.atStart, shares: [...this.inForce.shares] }),
       ...this.unapplied(),
     ];
     const members = changedMembers(this.atStart, this.written, [...this.members()]);
-    return [
-      ...new Set([...this.inForce.warnings, ...this.doubts, ...members, ...(this.hostIds?.warnings ?? [])]),
+    const all = [
+      ...conditionIf("CONFIG_INVALID", this.trouble),
+      ...this.inForce.conditions,
+      ...this.doubts,
+      ...members,
+      ...(this.hostIds?.conditions() ?? []),
     ];
+    return [...new Map(all.map((each) => [lineOf(each), each])).values()];
   }
 
   /** What the file says, and is not in force. */
-  private unapplied(): string[] {
+  private unapplied(): Condition[] {
     return [
       ...unappliedShareSettings(this.written.shares, this.rules.shares, this.records, this.host),
       ...changedSettings(this.atStart, this.written),
@@ -272,9 +278,9 @@ export class Rights {
   }
 
   /** Judges NFS exports by the users that there are now. */
-  exportWarnings(shares: readonly Share[]): string[] {
+  exportConditions(shares: readonly Share[]): Condition[] {
     const identityOf = (principal: string) => this.identityOf(principal);
-    return exportWarnings(
+    return exportConditions(
       { shares, nfs: this.nfs },
       { find: this.findUser, identityOf, source: "the cluster" },
     );
@@ -296,11 +302,6 @@ export class Rights {
   /** The same at nodes whose shares have the same rights. */
   get digest(): string {
     return rightsDigest(this.inForce.shares);
-  }
-
-  /** Why the file as it is now is not in force; empty when nothing is wrong. */
-  get problem(): string {
-    return [this.trouble, ...this.inForce.problems].filter(Boolean).join("; ");
   }
 
   /** Calls the listener after each change; the returned function ends that. */
@@ -340,13 +341,15 @@ export class Rights {
       );
     }
     this.trouble = "";
-    const known = this.unapplied();
+    const known = this.unapplied().map(lineOf);
     this.written = fresh;
     this.doubts = null;
     const before = textOf(this.rules);
     const digest = this.digest;
     this.take(fresh);
-    const warnings = this.unapplied().filter((warning) => !known.includes(warning));
+    const warnings = this.unapplied()
+      .map(lineOf)
+      .filter((warning) => !known.includes(warning));
     for (const warning of warnings) this.log.warn({}, warning);
     if (before !== textOf(this.rules) && (warnings.length === 0 || digest !== this.digest))
       this.log.info({}, "the permissions in the configuration file have changed, and are in effect");

@@ -48,8 +48,9 @@ import {
   wireCoordinator,
   wireLease,
 } from "./wiring.js";
+import { type Condition, condition, conditionIf, lineOf } from "../wire/conditions.js";
 
-/** What the roles stand on. */
+/** The dependencies of the roles. */
 export interface RoleParts {
   readonly config: NodeConfig;
   readonly runtime: Runtime;
@@ -82,14 +83,7 @@ export interface Roles {
   leaseLeftMs(): number | undefined;
   /** Why no lease is asked for; empty when nothing is wrong. */
   withheld(): string;
-  /** What is wrong with shares that are served all the same. */
-  shareDoubts(): readonly string[];
-  /** Operations that the storage keeps from ending. They name files, so the health checks, which need no login, leave them out. */
-  stuckOperations(): readonly string[];
-  /** What needs attention, and leaves the node healthy. */
-  warnings(): readonly string[];
-  /** What an operator should know, and need not change. */
-  notes(): readonly string[];
+  conditions(): readonly Condition[];
   shareStates(): v1.IShareState[];
   /** Asks no storage. */
   measuredSpace(): readonly Measured[];
@@ -141,7 +135,6 @@ export async function startRoles(parts: RoleParts, grpc: GrpcServer): Promise<Ro
     handlers: coordinatorHandlers(coordinator, runtime.clock),
   });
   grpc.add({ name: "Witness", definition: services.Witness, handlers: witnessHandlers(witness) });
-  const fenceProblems = () => [...coordinator.fencing.problems(), ...(fence?.problems() ?? [])];
   if (!config.roles.includes("file-node")) {
     coordinator.stalledToo = () => true;
     return {
@@ -154,10 +147,7 @@ export async function startRoles(parts: RoleParts, grpc: GrpcServer): Promise<Ro
       incarnation: () => 0,
       leaseLeftMs: () => undefined,
       withheld: () => "",
-      shareDoubts: fenceProblems,
-      stuckOperations: () => [],
-      warnings: () => coordinator.warnings(),
-      notes: () => [],
+      conditions: () => [...coordinator.conditions(), ...(fence?.conditions() ?? [])],
       shareStates: () => [],
       measuredSpace: () => [],
       shareSpace: async () => [],
@@ -172,14 +162,13 @@ export async function startRoles(parts: RoleParts, grpc: GrpcServer): Promise<Ro
       hangUp: async () => undefined,
     };
   }
-  return startFileNode({ ...parts, labels, fence, fenceProblems }, grpc, role);
+  return startFileNode({ ...parts, labels, fence }, grpc, role);
 }
 
 interface FileNodeParts extends RoleParts {
   /** Those that the node registers with; a built-in fence adds to them. */
   readonly labels: Record<string, string>;
   readonly fence: NodeFence | null;
-  fenceProblems(): string[];
 }
 
 async function startFileNode(parts: FileNodeParts, grpc: GrpcServer, role: CoordinatorRole): Promise<Roles> {
@@ -225,7 +214,7 @@ async function startFileNode(parts: FileNodeParts, grpc: GrpcServer, role: Coord
       heartbeatMs: config.options.leaseHeartbeatMs,
       marginMs: config.options.leaseMarginMs,
     },
-    unserved: () => served.unserved,
+    unserved: () => served.blocking?.unserved ?? "",
     inUse: () => fileNode.core.sessions.size > 0,
     async onRegistered() {
       // It serves from here on, so its watchdog has to know whom to tell of its end.
@@ -331,7 +320,7 @@ async function startFileNode(parts: FileNodeParts, grpc: GrpcServer, role: Coord
         await lease.start();
         if (stopped) return;
         log.info({ incarnation: lease.incarnation }, "registered");
-        for (const warning of rights.warnings) log.warn({}, warning);
+        for (const each of rights.conditions()) if (each.severity === "warning") log.warn({}, lineOf(each));
         for (const protocol of protocols) await protocol.start();
         hasStarted = true;
       })().catch((error: unknown) => {
@@ -346,24 +335,18 @@ async function startFileNode(parts: FileNodeParts, grpc: GrpcServer, role: Coord
     incarnation: () => lease.incarnation,
     leaseLeftMs: () => lease.leftMs(),
     withheld: () => lease.withheld,
-    shareDoubts: () => [
-      ...parts.fenceProblems(),
-      ...served.doubts,
-      ...lease.doubts,
+    conditions: () => [
+      ...leaseConditions(lease, served.blocking),
+      ...coordinator.conditions(),
+      ...(fence?.conditions() ?? []),
+      ...served.conditions(),
+      ...lease.conditions(),
       ...(areSettingsCommitted ? settingDoubts(atStart) : []),
-    ],
-    stuckOperations: () => stuckEffects(fileNode.core).problems,
-    notes: () => fence?.notes() ?? [],
-    warnings: () => [
-      ...coordinator.warnings(),
-      ...(fence?.warnings() ?? []),
-      ...rights.warnings,
-      ...snapshots.warnings(config.shares),
-      ...stuckEffects(fileNode.core).warnings,
+      ...stuckEffects(fileNode.core),
+      ...snapshots.conditions(config.shares),
       ...spaceWarnings(served.all),
-      ...served.all.flatMap(({ warning }) => warning ?? []),
     ],
-    shareStates: () => shareStates(served.all, lease.doubts),
+    shareStates: () => shareStates(served.all, lease.conditions()),
     hasStarted: () => hasStarted,
     measuredSpace: () => served.all,
     // Not through the gates for clients, or an open console would keep every share awake.
@@ -399,4 +382,17 @@ async function startFileNode(parts: FileNodeParts, grpc: GrpcServer, role: Coord
       network.close();
     },
   };
+}
+
+/** Whether the node lacks its lease, and why it asks for none. */
+function leaseConditions(lease: LeaseKeeper, blocking: ServedShares["blocking"]): Condition[] {
+  const { withheld } = lease;
+  const isLost = lease.leftMs() <= 0;
+  return [
+    ...(isLost ? [condition("LEASE_NOT_HELD", "the node lease is not held: files are not served")] : []),
+    ...conditionIf(
+      blocking?.checking ? "SHARE_CHECKING" : "NOT_SERVING",
+      withheld && `not serving: ${withheld}`,
+    ),
+  ];
 }

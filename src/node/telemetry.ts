@@ -11,6 +11,8 @@ import { faultGauges } from "./partial-faults.js";
 import { spaceGauges } from "./shares/share-space.js";
 import { build } from "../runtime/version.js";
 import type { VirtualIps } from "./virtual-ips/virtual-ips.js";
+import { type Condition } from "../wire/conditions.js";
+import { conditionGauges } from "./condition-gauges.js";
 
 /** Help texts of all metrics, of those too that components count by themselves: to be known before the first of them does. */
 const HELP: Readonly<Record<string, string>> = {
@@ -58,6 +60,7 @@ const HELP: Readonly<Record<string, string>> = {
   disk_writes_without_space: "Writes retried after the disk was full",
   certificate_expiry_timestamp_seconds: "Expiry of this node's certificate or its CA's, as Unix time",
   leader_known: "1 while this node knows the leader",
+  condition: "1 for each condition of this node or of the cluster: holdfast explain CODE",
   problems: "Problems that holdfast status shows for this node",
   nodes_down: "File nodes that were declared down and have not rejoined",
   takeovers_paused: "1 while failovers are paused by an operator",
@@ -100,10 +103,12 @@ export function metricsText(
   meter: PromMeter,
   view: NodeView,
   virtualIps: VirtualIps,
+  conditions: () => readonly Condition[],
   logLinesDropped: () => number,
 ): () => Promise<string> {
   const { config, replica, loopDelay, certificates } = view;
   const setSpaceGauges = spaceGauges(meter);
+  const setConditionGauges = conditionGauges(meter, config.name);
   return () => {
     const status = replica.status();
     const { raft } = status;
@@ -156,6 +161,7 @@ export function metricsText(
       meter.total(`log_lines_dropped${suffix}`, logLinesDropped());
       meter.total(`process_cpu_seconds${suffix}`, (cpu.user + cpu.system) / 1e6);
     }
+    setConditionGauges(conditions());
     setSpaceGauges(view.measuredSpace());
     keyGauges(meter, replica.state);
     failoverGauges(meter, replica.state.failovers());

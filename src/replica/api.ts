@@ -2,6 +2,7 @@ import type { Index, RaftStatus, RaftId } from "../raft/index.js";
 import type { StateView } from "../state/index.js";
 import type { Revocations } from "../storage/index.js";
 import type { v1 } from "../wire/index.js";
+import { type Condition } from "../wire/conditions.js";
 
 /** How long and under which conditions a proposal may wait. */
 export interface ProposeOptions {
@@ -41,6 +42,8 @@ export interface Replica {
   onRoleChange(listener: (status: LeaderInfo) => void): () => void;
   leader(): LeaderInfo;
   status(): ReplicaStatus;
+  /** What keeps this member from working; `status().errors` has the same in words. */
+  conditions(): readonly Condition[];
   health(): MemberHealth;
   /** The voters, ascending, as this member has applied them. Empty if it has no vote, or is two membership changes behind. */
   currentVoters(): RaftId[];

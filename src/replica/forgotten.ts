@@ -2,6 +2,7 @@ import { type Message, MessageKind } from "../raft/index.js";
 import { BOOTSTRAP_INDEX } from "../storage/index.js";
 import type { Member } from "./member.js";
 import { nameOf } from "./membership.js";
+import { type Condition, condition } from "../wire/conditions.js";
 
 /** Long enough to be seen in `status`, and to be kept among the node's events. */
 const SHOWN_MS = 60_000;
@@ -37,7 +38,7 @@ export function lookForLoss(member: Member, message: Message): void {
   forgotten.shownUntilMs = member.clock.monotonicMs() + SHOWN_MS;
 }
 
-/** What was found, for a while. */
-export function losses({ forgotten, clock }: Member): string[] {
-  return clock.monotonicMs() < forgotten.shownUntilMs ? [forgotten.said] : [];
+/** A loss of entries is reported for a while after it was found. */
+export function losses({ forgotten, clock }: Member): Condition[] {
+  return clock.monotonicMs() < forgotten.shownUntilMs ? [condition("LOG_LOST", forgotten.said)] : [];
 }

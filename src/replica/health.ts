@@ -15,11 +15,7 @@ import {
   SLOW_DISK_MS,
 } from "./peer-reports.js";
 import { bestSuccessor } from "./succession.js";
-
-/** Problems that are told in other ways too. */
-export const NO_LEADER = "no leader is known";
-/** The guard on the disk lets only those commands pass that free space. */
-export const DISK_LOW = "the disk is nearly full";
+import { type Condition, condition, conditionIf } from "../wire/conditions.js";
 
 /** A leader whose event loop was held so often within the window hands its leadership over. */
 const LOOP_STALLS_MAX = 3;
@@ -27,16 +23,17 @@ const STALL_WINDOW_MS = 10_000;
 
 // ---- what is told ----------------------------------------------------------------------------------------------------
 
-/** What keeps this member from working as it should, in words for an operator; empty when nothing does. */
-export function problemsOf({ dead, role, deps, storage }: Member): string[] {
+/** What keeps this member from working as it should. */
+export function conditionsOf({ dead, role, deps, storage }: Member): Condition[] {
   const pendingMs = storage.oldestPendingSyncMs();
-  const problems: string[] = [];
-  if (dead !== null) problems.push(dead);
-  if (role.leaderId === 0) problems.push(NO_LEADER);
-  if (deps.diskLow()) problems.push(DISK_LOW);
+  const found = conditionIf("MEMBER_FAILED", dead ?? "");
+  if (role.leaderId === 0) found.push(condition("LEADER_UNKNOWN", "no leader is known"));
+  if (deps.diskLow()) found.push(condition("DATA_DISK_FULL", "the disk is nearly full"));
   if (pendingMs >= DISK_STALL_MS)
-    problems.push(`a disk write has been pending for ${Math.round(pendingMs)} ms`);
-  return problems;
+    found.push(
+      condition("DATA_DISK_STALLED", `a disk write has been pending for ${Math.round(pendingMs)} ms`),
+    );
+  return found;
 }
 
 export function healthOf(member: Member): MemberHealth {

@@ -6,6 +6,7 @@ import { DISK_REJECTED } from "../transport/handshake.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { Member } from "./member.js";
 import { membersOf, others } from "./membership.js";
+import { type Condition, condition, conditionIf } from "../wire/conditions.js";
 
 /** What this member says at each handshake, and how it answers what others say. */
 export function introductions(member: Member): Introductions {
@@ -116,9 +117,12 @@ export function waitsFor(member: Member): string {
 }
 
 /** What is wrong between this member and others, in words for an operator. */
-export function meetingProblems(member: Member): string[] {
-  const waits = waitsFor(member);
-  return [...(waits === "" ? [] : [waits]), ...member.met.refusals.texts(others(member))];
+export function meetingProblems(member: Member): Condition[] {
+  const rejections = member.met.refusals.texts(others(member));
+  return [
+    ...conditionIf("MEMBER_WAITING", waitsFor(member)),
+    ...rejections.map((text) => condition("PEER_REJECTED", text)),
+  ];
 }
 
 // ---- the bootstrap of a cluster ---------------------------------------------------------------------------------------

@@ -14,7 +14,7 @@ import type {
 } from "./api.js";
 import type { ReplicaConfig, ReplicaDeps } from "./deps.js";
 import { losses } from "./forgotten.js";
-import { failAll, healthOf, problemsOf } from "./health.js";
+import { conditionsOf, failAll, healthOf } from "./health.js";
 import { peerEvents } from "./inbox.js";
 import { changeMembers, handOver, transferLeadership } from "./leadership.js";
 import { loadState } from "./load-state.js";
@@ -30,6 +30,7 @@ import { stalled, tick, untilNextTick } from "./ticks.js";
 import { turn } from "./turn.js";
 import { TermStarts } from "./term-starts.js";
 import { flushState } from "./writing.js";
+import { type Condition, lineOf } from "../wire/conditions.js";
 
 /** How long a stopping member waits for responses to what it has taken. */
 const RESPONSE_TIMEOUT_MS = 500;
@@ -173,9 +174,14 @@ export class ReplicaNode implements Replica {
       lastElectionCause: member.elections.cause,
       snapshotIndex: member.stateWrites.cut,
       pendingProposals: member.book.size,
-      errors: [...problemsOf(member), ...meetingProblems(member), ...losses(member), ...differences(member)],
+      errors: this.conditions().map(lineOf),
       waitsFor: waitsFor(member),
     };
+  }
+
+  conditions(): Condition[] {
+    const { member } = this;
+    return [...conditionsOf(member), ...meetingProblems(member), ...losses(member), ...differences(member)];
   }
 
   health(): MemberHealth {

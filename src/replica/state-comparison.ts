@@ -6,6 +6,7 @@ import type { Member } from "./member.js";
 import type { Comparison } from "./member-state.js";
 import { others } from "./membership.js";
 import { propose } from "./proposing.js";
+import { type Condition, conditionIf } from "../wire/conditions.js";
 
 /** How often the members compare, and how often one that is wrong asks for the right state. */
 const EVERY_MS = 1_000;
@@ -57,8 +58,8 @@ export function stateReplaced({ comparison, log }: Member): void {
 }
 
 /** In words for operators. */
-export function differences({ comparison }: Member): string[] {
-  return [comparison.wrong, comparison.disagreement].filter((text) => text !== "");
+export function differences({ comparison }: Member): Condition[] {
+  return [comparison.wrong, comparison.disagreement].flatMap((text) => conditionIf("STATE_DIVERGED", text));
 }
 
 function tellAt(member: Member, index: Index): void {

@@ -18,5 +18,5 @@ export function clockWarning(one: ClockOffset, other: ClockOffset, otherName: st
   const apartMs = Math.max(aheadMs, behindMs);
   if (apartMs <= limits.clockOffsetMsMax) return null;
   const how = `${duration(apartMs)} ${aheadMs > 0 ? "ahead of" : "behind"} that of ${otherName}`;
-  return `its clock is at least ${how}, and beyond ${limits.clockOffsetMsMax} ms NFS clients can miss changes. Next: synchronize the hosts with NTP`;
+  return `its clock is at least ${how}, and beyond ${limits.clockOffsetMsMax} ms NFS clients can miss changes`;
 }

@@ -125,10 +125,25 @@ export interface Condition {
   readonly next: string;
 }
 
+/** A part of a node. Asking must be cheap, and must not wait: the node asks twice a second. */
+export interface ReportsConditions {
+  conditions(): readonly Condition[];
+}
+
+export const CLUSTER = "cluster";
+export const ofNode = (name: string): string => `node/${name}`;
 export const ofShare = (name: string): string => `share/${name}`;
+
+/** The share that a subject names, if it names one. */
+export const shareOf = (subject: string): string | undefined => /^share\/(.*)/s.exec(subject)?.[1];
 
 export function condition(code: ConditionCode, text: string, subject = "", next = ""): Condition {
   return { code, severity: CONDITIONS[code].severity, subject, text, next };
+}
+
+/** For a text that is empty while nothing is wrong. */
+export function conditionIf(code: ConditionCode, text: string, subject = "", next = ""): Condition[] {
+  return text === "" ? [] : [condition(code, text, subject, next)];
 }
 
 /** A condition whose text is "share NAME: detail". */
@@ -136,7 +151,23 @@ export function shareCondition(code: ConditionCode, share: string, detail: strin
   return condition(code, `share ${share}: ${detail}`, ofShare(share), next);
 }
 
+/** The text of a share's condition, for a place that names the share already. */
+export function withoutShare({ subject, text }: Pick<Condition, "subject" | "text">): string {
+  const share = shareOf(subject);
+  return text.replace(`share ${share}: `, "").replace(`share ${share} has `, "it has ");
+}
+
 /** A condition as one line of `errors`, `warnings` or `notes`. */
 export function lineOf({ text, next }: Pick<Condition, "text" | "next">): string {
   return next === "" ? text : `${text}. Next: ${next}`;
 }
+
+/** A condition as it leaves the node: with a subject and a next step. */
+export function completed(given: Condition, node: string): Condition {
+  const next = given.next || CONDITIONS[given.code].next.replace("NAME", () => node);
+  return { ...given, subject: given.subject || ofNode(node), next };
+}
+
+/** The same for two reports of one condition, whatever its figures do. */
+export const keyOf = ({ code, subject }: { readonly code: string; readonly subject: string }): string =>
+  `${code} ${subject}`;

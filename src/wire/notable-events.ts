@@ -1,3 +1,8 @@
+import type { v1 } from "./index.js";
+
+/** An event as a node keeps it for operators. Only events that are in no log have a topic. */
+export type KeptEvent = v1.IEvent & v1.IEventTopic;
+
 /**
  * Kinds of event that tell operators what became of the cluster: what `holdfast events` shows unless it is asked for more,
  * and what a node keeps longer than the opens and closes of a busy minute. The first part is in the log, and the same at
@@ -33,4 +38,11 @@ export const NOTABLE_KINDS: readonly string[] = [
   "disk-has-room",
   "problem",
   "problem-over",
+  "warning",
+  "warning-over",
+  "note",
+  "note-over",
 ];
+
+/** The subject of a `failover` event that is made from its record, because the node no longer has the event itself. */
+export const FROM_RECORD = "record";

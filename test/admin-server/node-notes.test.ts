@@ -2,8 +2,9 @@ import assert from "node:assert/strict";
 import { EventRing } from "../../src/admin-server/event-ring.js";
 import { NodeNotes } from "../../src/admin-server/node-notes.js";
 import type { LeaderInfo, ReplicaStatus } from "../../src/replica/api.js";
-import { NOTABLE_KINDS } from "../../src/wire/notable-events.js";
+import { type KeptEvent, NOTABLE_KINDS } from "../../src/wire/notable-events.js";
 import { TestTime } from "../filenode/world.js";
+import { type Condition, condition } from "../../src/wire/conditions.js";
 
 /** A node whose parts a test moves by hand. */
 class Scene {
@@ -12,7 +13,7 @@ class Scene {
   leaseMs: number | undefined = undefined;
   withheld = "";
   full = false;
-  problems: string[] = [];
+  problems: Condition[] = [];
   private listeners: (() => void)[] = [];
   private info: LeaderInfo = { leaderId: 0, term: 0, isLeader: false, ready: false };
   readonly notes = new NodeNotes({
@@ -34,7 +35,7 @@ class Scene {
     leaseLeftMs: () => this.leaseMs,
     withheld: () => this.withheld,
     diskFull: () => this.full,
-    problems: () => this.problems,
+    conditions: () => this.problems,
   });
 
   leads(leaderId: number, term: number): void {
@@ -97,12 +98,12 @@ describe("what a node notes by itself", () => {
   it("tells a full disk and its end, and other problems once each, whatever their figures do", () => {
     const scene = new Scene();
     scene.full = true;
-    scene.problems = ["a disk write has been pending for 1200 ms"];
+    scene.problems = [condition("DATA_DISK_STALLED", "a disk write has been pending for 1200 ms")];
     assert.match(
       scene.look().join("; "),
       /^disk-full: .*; problem: a disk write has been pending for 1200 ms$/,
     );
-    scene.problems = ["a disk write has been pending for 2400 ms"];
+    scene.problems = [condition("DATA_DISK_STALLED", "a disk write has been pending for 2400 ms")];
     assert.deepEqual(scene.look(), []);
     scene.full = false;
     scene.problems = [];
@@ -112,9 +113,31 @@ describe("what a node notes by itself", () => {
     );
   });
 
+  it("tells conditions apart by code and subject, also where their texts differ only in a digit", () => {
+    const scene = new Scene();
+    const broken = (peer: string) =>
+      condition("LINK_BROKEN", `the link from ${peer} is broken`, `node/${peer}`);
+    scene.problems = [broken("n2")];
+    scene.look();
+    scene.problems = [broken("n3")];
+    assert.deepEqual(scene.look(), [
+      "problem-over: resolved: the link from n2 is broken",
+      "problem: the link from n3 is broken",
+    ]);
+    const last: KeptEvent | undefined = scene.ring.from(0).events.at(-1);
+    assert.deepEqual([last?.code, last?.subject], ["LINK_BROKEN", "node/n3"]);
+  });
+
+  it("raises no alarm about what every start has, until that has lasted ten seconds", () => {
+    const scene = new Scene();
+    scene.problems = [condition("SHARE_CHECKING", "checking share demo")];
+    for (let second = 1; second < 10; second++) assert.deepEqual(scene.look(), []);
+    assert.deepEqual(scene.look(), ["problem: checking share demo"]);
+  });
+
   it("does not tell what is over in a moment", () => {
     const scene = new Scene();
-    scene.problems = ["share demo does not answer"];
+    scene.problems = [condition("NOT_SERVING", "a share does not answer")];
     scene.time.advance(250);
     scene.problems = [];
     assert.deepEqual(scene.look(), []);
@@ -123,13 +146,17 @@ describe("what a node notes by itself", () => {
   it("notes only kinds that are kept long", () => {
     const scene = new Scene();
     scene.leads(1, 1);
-    [scene.leaseMs, scene.full, scene.problems] = [1, true, ["x"]];
+    [scene.leaseMs, scene.full, scene.problems] = [
+      1,
+      true,
+      [condition("NOT_SERVING", "x"), condition("SHARE_FULL", "y"), condition("STORAGE_COLOCATED", "z")],
+    ];
     scene.look();
     [scene.leaseMs, scene.full, scene.problems] = [0, false, []];
     scene.leads(0, 2);
     scene.look();
     const kinds = scene.ring.from(0).events.map(({ kind }) => kind ?? "");
-    assert.equal(kinds.length, 9);
+    assert.equal(kinds.length, 13);
     assert.deepEqual(
       kinds.filter((kind) => !NOTABLE_KINDS.includes(kind)),
       [],

@@ -34,6 +34,7 @@ describe("events of the past", () => {
         clusterTimeMs: 1_001,
         wallMs: Date.UTC(2026, 11, 18, 20, 14, 5),
         kind: "failover",
+        subject: "record",
         text: "failover 1: failover from n1 to n2, n3, lease lapsed (from the record)",
       },
     ]);

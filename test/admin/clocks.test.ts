@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { clockWarnings } from "../../src/admin/status.js";
+import { clockConditions } from "../../src/admin/status.js";
 import { clockOffset } from "../../src/wire/clock-offset.js";
 import { limits } from "../../src/wire/limits.js";
 
@@ -12,7 +12,7 @@ const asked = (aheadMs: number, thereMs = 0, backMs = 0) =>
 function warningsOf(...offsets: ReturnType<typeof asked>[]): string[] {
   const clocks = new Map(offsets.map((offset, i) => [`n${i + 1}`, offset]));
   return [...clocks.keys()].flatMap((node) =>
-    clockWarnings(node, clocks).map((text) => `${node}: ${text.split(",")[0]}`),
+    clockConditions(node, clocks).map(({ text }) => `${node}: ${text.split(",")[0]}`),
   );
 }
 

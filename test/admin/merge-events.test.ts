@@ -57,7 +57,7 @@ describe("events of several nodes as one list", () => {
 
   it("prefers a failover that was seen to the record of it, and keeps what only the record tells", () => {
     const told = (text: string, ordinal = 0) => event(4, "failover", { text, ordinal });
-    const record = told("failover 1: failover from n1 to n2, lease lapsed (from the record)");
+    const record = { ...told("failover 1: failover from n1 to n2 (from the record)"), subject: "record" };
     const live = told("failover 1: failover from n1", 2);
     for (const lists of [
       [[record], [live]],

@@ -4,6 +4,7 @@ import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 import { quiet, World } from "../filenode/world.js";
 import { repeats, seedOr } from "../soak.js";
 import { NameHost } from "./name-hosts.js";
+import { linesOf } from "../conditions.js";
 
 const ANNA = { name: "OFFICE\\anna 2", sid: "S-1-5-21-1-2-3-1103", uid: 1103, gids: [513, 700] };
 const BEN = { name: "OFFICE\\ben", sid: "S-1-5-21-1-2-3-1104", uid: 1104, gids: [513] };
@@ -48,7 +49,7 @@ describe("ids from the hosts' name service", () => {
     await pass(299);
     assert.equal(await soon(n1), HERS);
     await pass(2);
-    assert.deepEqual([now(n1), await soon(n1), n1.ids.warnings], [HERS, "1103 513", []]);
+    assert.deepEqual([now(n1), await soon(n1), linesOf(n1.ids.conditions())], [HERS, "1103 513", []]);
   });
 
   it("do not give a user who comes back a group that she has left", async () => {
@@ -68,10 +69,13 @@ describe("ids from the hosts' name service", () => {
       assert.equal(await soon(n2, ANNA, 0.5), HERS);
       assert.equal(await soon(started, ANNA, 5), HERS);
       assert.deepEqual([now(n1, BEN), now(n1)], ["denied", HERS]);
-      assert.match(n1.ids.warnings.join("\n"), /no uid for OFFICE.ben.*\n.*fails for OFFICE.anna/);
+      assert.match(
+        linesOf(n1.ids.conditions()).join("\n"),
+        /no uid for OFFICE.ben.*\n.*fails for OFFICE.anna/,
+      );
       n1.state = n2.state = "up";
       await pass(11);
-      assert.deepEqual([n1.ids.warnings, now(n1, BEN)], [[], "1104 513"]);
+      assert.deepEqual([linesOf(n1.ids.conditions()), now(n1, BEN)], [[], "1104 513"]);
     });
 
   it("keep their groups if only the lookup of groups fails", async () => {
@@ -84,7 +88,7 @@ describe("ids from the hosts' name service", () => {
   it("are not taken from hosts that disagree, which are named", async () => {
     n2.users = [{ ...ANNA, uid: BEN.uid }];
     assert.equal(await soon(n1), HERS);
-    assert.match(n1.ids.warnings.join(), /is different at n2/);
+    assert.match(linesOf(n1.ids.conditions()).join(), /is different at n2/);
     const started = newHost("n3", n1, n2);
     n1.state = started.state = "stopped";
     await pass(301);

@@ -15,6 +15,7 @@ import { TestTime } from "../filenode/world.js";
 import { missingPrograms } from "../lab/needs.js";
 import { until } from "../until.js";
 import { KRB5, oid } from "./spnego-client.js";
+import { linesOf } from "../conditions.js";
 
 const [REALM, NAME] = ["OFFICE.TEST", ["cifs", "files.office.test"]];
 const AES256 = 18;
@@ -120,7 +121,7 @@ describe("the Kerberos library", () => {
   });
 
   const stepper = () => {
-    const kerberos = domain.kerberos("cifs") ?? assert.fail(domain.problems.join());
+    const kerberos = domain.kerberos("cifs") ?? assert.fail(linesOf(domain.conditions()).join());
     return (isValid = false) =>
       kerberos
         .begin("")

@@ -44,7 +44,7 @@ export class NameHost {
       [name, `${uid}`].includes(key ?? flag.split("=")[1] ?? ""),
     );
     if (user === undefined || this.state === "stopped")
-      return { failure: "ended with exit code 2", stdout: "" };
+      return { failure: "ended with exit code 2", stdout: "", exitCode: 2 };
     const { name, uid, gids, sid } = user;
     if (program === "wbinfo") return { failure: "", stdout: `${sid} SID_USER (1)\n` };
     const line =

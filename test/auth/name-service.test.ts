@@ -7,7 +7,7 @@ function idsAt(name: string, { hasWinbind = false, responses = Infinity } = {}) 
     if (database !== "passwd") return { failure: "", stdout: `${name}\n` };
     return responses-- > 0
       ? { failure: "", stdout: `${name}:*:1103:513::/:/bin/sh\n` }
-      : { failure: "ended with exit code 2", stdout: "" };
+      : { failure: "ended with exit code 2", stdout: "", exitCode: 2 };
   }, hasWinbind);
   return service.user("OFFICE\\anna");
 }

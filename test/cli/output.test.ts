@@ -5,6 +5,8 @@ import { exitCodeOf } from "../../src/cli/exit-codes.js";
 import { duration, fineDuration, size, time } from "../../src/wire/format.js";
 import { printListing, renderTable, type Column } from "../../src/cli/output.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
+import { CONDITIONS } from "../../src/wire/conditions.js";
+import { run } from "../integration/cluster.js";
 
 interface Row {
   name: string;
@@ -99,6 +101,17 @@ describe("cli output", () => {
     assert.deepEqual([0, 1023, 1024, 200 * 1024 * 1024].map(size), ["0 B", "1023 B", "1.0 KiB", "200.0 MiB"]);
     assert.equal(time(0), null);
     assert.equal(time(1_700_000_000_000), "2023-11-14T22:13:20.000Z");
+  });
+});
+
+describe("a table in a pipe", () => {
+  it("has one whole line for each row, whatever COLUMNS says", async function () {
+    this.timeout(60_000);
+    const { stdout } = await run(["explain", "conditions"], { env: { COLUMNS: "40" } });
+    const rows = Object.entries(CONDITIONS).map(
+      ([code, { severity, means }]) => `${code} ${severity} ${means}`,
+    );
+    assert.deepEqual(stdout.replaceAll(/ +/g, " ").trimEnd().split("\n").slice(1), rows);
   });
 });
 

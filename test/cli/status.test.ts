@@ -1,23 +1,9 @@
 import assert from "node:assert/strict";
-import { noNodeServes } from "../../src/admin/status.js";
 import { virtualIpOf } from "../../src/admin/virtual-ip.js";
 import { degraded } from "../../src/cli/commands/status.js";
 
 describe("the verdict of status", () => {
   const row = (node: string, health: string) => ({ node, address: "10.0.0.9:7401", health });
-
-  it("is that no node serves files if each lacks its lease or all its storage", async () => {
-    const node = (leaseLeftMs: number, ...healths: string[]) => ({
-      roles: ["file-node"],
-      leaseLeftMs,
-      shares: healths.map((health) => ({ name: "", path: "", health, problem: "", nfs: false })),
-    });
-    const cluster = { endpoints: ["not asked"], timeoutMs: 1 };
-    const unserving = [node(-5, "healthy"), node(900, "failed", "failed")];
-    assert.equal(await noNodeServes(cluster, unserving), true);
-    for (const serving of [node(900), node(900, "failed", "degraded")])
-      assert.equal(await noNodeServes(cluster, [...unserving, serving]), false);
-  });
 
   it("names the unhealthy nodes, and the command that explains the first", () => {
     assert.equal(degraded([row("n1", "ok"), row("n2", "ok")]), null);

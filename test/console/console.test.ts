@@ -11,6 +11,7 @@ import { shareViews } from "../../src/console/shares.js";
 import type { EventRow } from "../../src/admin/merge-events.js";
 import type { Decoded } from "../../src/wire/decoded.js";
 import { v1 } from "../../src/wire/index.js";
+import { condition, shareCondition } from "../../src/wire/conditions.js";
 
 const SID = "S-1-5-21-1-2-3-1104";
 
@@ -194,8 +195,13 @@ describe("the console's shares", () => {
     const row = (node: string, health: string | null, error: string | null = null) => ({
       node,
       error,
-      errors: node === "n1" ? ["share plans: of one", "share plans 2: of another share"] : [],
-      warnings: ["share plans has no previous versions here", "tls.operators: of no share"],
+      conditions: [
+        ...(node === "n1" ? [shareCondition("OPERATION_STUCK", "plans", "of one")] : []),
+        shareCondition("OPERATION_STUCK", "plans 2", "of another share"),
+        shareCondition("STORAGE_STALLED", "plans", "its mount tells this"),
+        condition("SNAPSHOTS_UNUSABLE", "share plans has no previous versions here", "share/plans"),
+        condition("ACCOUNT_DOUBTFUL", "share plans: is an operator's name here", `node/${node}`),
+      ],
       shares: health === null ? [] : [{ name: "plans", path: "/srv/plans", health, problem: "", nfs: true }],
       smbAddress: `${node}:445`,
       nfsAddress: `${node}:2049`,

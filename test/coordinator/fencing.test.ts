@@ -5,6 +5,7 @@ import { clusterVersionOf } from "../../src/state/index.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
 import { House, LEASE_MS } from "./house.js";
+import { linesOf } from "../conditions.js";
 
 const NAMES = ["n1", "n2", "n3"];
 
@@ -163,7 +164,7 @@ describe("a fence", () => {
     die(other);
     await world.pass(5_000);
     assert.equal(isDown(other), false);
-    assert.deepEqual(house.coordinators.get(Number(leader.slice(1)))?.fencing.problems(), [
+    assert.deepEqual(linesOf(house.coordinators.get(Number(leader.slice(1)))?.fencing.conditions()), [
       `${other} cannot be fenced, so its sessions wait: no power switch`,
     ]);
   });

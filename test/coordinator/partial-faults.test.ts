@@ -1,10 +1,15 @@
 import assert from "node:assert/strict";
 import { Transfers } from "../../src/coordinator/index.js";
-import { faultWarnings, linkProblems } from "../../src/node/partial-faults.js";
+import { faultConditions } from "../../src/node/partial-faults.js";
 import { stalled } from "../../src/replica/ticks.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { conf, memberRecord } from "../replica/cluster.js";
 import { LeaseCluster } from "./lease-cluster.js";
+import { linesOf } from "../conditions.js";
+
+const linkProblems = (...of: Parameters<typeof faultConditions>) => linesOf(faultConditions(...of), "error");
+const faultWarnings = (...of: Parameters<typeof faultConditions>) =>
+  linesOf(faultConditions(...of), "warning");
 
 describe("one broken link of the leader", () => {
   for (const direction of ["from it", "to it", "both ways"])
@@ -116,10 +121,13 @@ describe("a minority's revocation", () => {
     const [hosts, leader, a, b] = await LeaseCluster.start();
     hosts.cut(a, b);
     await hosts.work(5_000);
-    assert.match(hosts.coordinators.get(a)?.warnings().join() ?? "", new RegExp(`^it grants n${b} no lease`));
+    assert.match(
+      linesOf(hosts.coordinators.get(a)?.conditions()).join(),
+      new RegExp(`^it grants n${b} no lease`),
+    );
     hosts.heal();
     await hosts.work(1_000);
-    assert.deepEqual(hosts.coordinators.get(a)?.warnings(), []);
+    assert.deepEqual(linesOf(hosts.coordinators.get(a)?.conditions()), []);
     hosts.kill(leader);
     await hosts.work(4_000);
     assert.deepEqual([...hosts.lapsed], []);

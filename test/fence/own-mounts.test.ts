@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { OwnMounts, type OwnMountsEnv } from "../../src/fence/own-mounts.js";
+import { linesOf } from "../conditions.js";
 
 describe("what status says about an evicted mount", () => {
   const failovers = () => [{ id: 7, revision: 5, from: "n1", reason: "evicted client 41" }];
@@ -16,6 +17,6 @@ describe("what status says about an evicted mount", () => {
   ] as const)
     it(`can be followed ${where}`, () => {
       process.env = env;
-      assert.match(mounts.problems(true).join(), advice);
+      assert.match(linesOf(mounts.conditions(true)).join(), advice);
     });
 });

@@ -6,6 +6,7 @@ import { type MemoryFaults, MemoryVfs } from "../../src/testing/memory/memory-vf
 import { ErrorCode } from "../../src/wire/errors.js";
 import type { v1 } from "../../src/wire/index.js";
 import { quiet, TestTime } from "./world.js";
+import { linesOf } from "../conditions.js";
 
 /** Three coordinators that answer as they are told to, at once. */
 class Coordinators implements HeartbeatNetwork, CoordinatorClient {
@@ -209,7 +210,10 @@ describe("the keeper of the node lease", () => {
       await pass(1000);
       assert.ok(monitor.leftMs() > 0);
     }
-    assert.match(monitor.doubts.join(), /^share demo: its storage hangs; no other node does better/);
+    assert.match(
+      linesOf(monitor.conditions()).join(),
+      /^share demo: its storage hangs; no other node does better/,
+    );
     coordinators.stalled.delete("c3");
     await pass(1200);
     assert.equal(monitor.withheld, "a share does not answer");
@@ -301,7 +305,7 @@ describe("the keeper of the node lease", () => {
     const { time, monitor, pass } = await setup();
     for (let i = 0; i < 5; i++) {
       time.advance(1_600);
-      assert.deepEqual([monitor.withheld, monitor.doubts], ["", []]);
+      assert.deepEqual([monitor.withheld, linesOf(monitor.conditions())], ["", []]);
       await quiet();
     }
     await pass(600);

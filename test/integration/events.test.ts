@@ -90,7 +90,7 @@ describe("holdfast events: what happened at all nodes", function () {
     });
     const status = await cluster.cli("status");
     assert.equal(status.code, 3);
-    assert.match(status.stdout, new RegExp(`${leader} .* unreachable .*\\n +connection refused`));
+    assert.match(status.stdout, new RegExp(`${leader} .* unreachable .* connection refused`));
     const table = await cluster.cli("events");
     assert.match(table.stdout, new RegExp(`${leader} +unreachable`));
     cluster.startNode(leader);

@@ -21,6 +21,7 @@ import { PosixClient } from "../filenode/posix-client.js";
 import { quiet, type TestNode } from "../filenode/world.js";
 import { SmbWorld } from "../protocols/smb/world.js";
 import { replicaOf } from "../protocols/users/replica.js";
+import { linesOf } from "../conditions.js";
 
 const members = [{ name: "n1", raftId: 1, grpc: "127.0.0.1:7401", http: "127.0.0.1:7501" }];
 const ANNA = { from: "192.0.2.0/25", as: "user:anna" };
@@ -199,21 +200,27 @@ describe("NFS exports", () => {
       const client = new NfsClient(1, "user:anna");
       assert.equal((await client.askForSession(node)).error?.message, undefined);
       await client.openFile("a.txt");
-      assert.deepEqual([principal(), rights.warnings, await handlesLater()], ["user:anna", [], 1]);
+      assert.deepEqual(
+        [principal(), linesOf(rights.conditions(), "warning"), await handlesLater()],
+        ["user:anna", [], 1],
+      );
     });
 
     for (const change of [{ action: "remove" }, { action: "disable" }] satisfies v1.IChangeUserRequest[])
       it(`end with users ${change.action}, with their opens, and no later entry takes their place`, async () => {
         await admin.change({ name: "anna", ...change });
         assert.deepEqual([principal(), await handlesLater()], [null, 0]);
-        assert.match(rights.warnings.join(), /serves nobody: user:anna is disabled, or not in the cluster/);
+        assert.match(
+          linesOf(rights.conditions(), "warning").join(),
+          /serves nobody: user:anna is disabled, or not in the cluster/,
+        );
       });
 
     it("believe no uid while modes waits for a restart", async () => {
       write({ modes: true, nfs: [BY_UID, ANNA] });
       await rights.reload();
       assert.equal(principal(), null);
-      assert.match(rights.warnings.join(), /serves nobody until modes is in effect/);
+      assert.match(linesOf(rights.conditions(), "warning").join(), /serves nobody until modes is in effect/);
     });
 
     it("give their account its ids at once, and the gid of a group to all its members", async () => {

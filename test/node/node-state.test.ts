@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { nodeState, type NodeView, otherProblems } from "../../src/node/node-state.js";
-import { NO_LEADER } from "../../src/replica/health.js";
+import { nodeState, type NodeView } from "../../src/node/node-state.js";
+import { condition } from "../../src/wire/conditions.js";
 
 const NOBODY = { isLeader: false, term: 3, leaderId: 0, ready: false };
 const CONFIG = { voters: [1, 2, 3], learners: [], learnersNext: [] };
@@ -13,8 +13,8 @@ function leaderless(more: Partial<NodeView>): NodeView {
       fsyncP99Ms: 1,
       lastElectionCause: "",
       snapshotIndex: 0,
-      errors: [NO_LEADER],
     }),
+    conditions: () => [condition("LEADER_UNKNOWN", "no leader is known")],
     leader: () => NOBODY,
     health: () => ({ cutOffFrom: [], lags: [] }),
     state: {
@@ -42,13 +42,11 @@ function leaderless(more: Partial<NodeView>): NodeView {
     leaseLeftMs: () => undefined,
     withheld: () => "",
     watchdog: { problem: () => "" },
-    shareDoubts: () => [],
-    stuckOperations: () => [],
-    warnings: () => [],
-    notes: () => [],
+    conditions: () => [],
+    virtualIps: { conditions: () => [] },
     shareStates: () => [],
     users: { digest: "", problem: "", inFile: new Map() },
-    rights: { digest: "", problem: "" },
+    rights: { digest: "", conditions: () => [] },
     stopping: () => false,
     ...more,
   } as unknown as NodeView;
@@ -59,23 +57,23 @@ describe("what a node says of itself", () => {
     assert.deepEqual(nodeState(leaderless({})).errors, ["no leader is known"]);
   });
 
-  it("raises no alarm about a share's first check until that is overdue", () => {
-    const view = (health: string, why: string) =>
-      leaderless({ withheld: () => why, shareStates: () => [{ name: "demo", health }] });
-    const starting = view("checking", "checking share demo");
-    assert.deepEqual(otherProblems(starting), []);
-    assert.ok(nodeState(starting).errors?.includes("not serving: checking share demo"));
-    assert.deepEqual(otherProblems(view("failed", "is the mount hung?")), [
-      "not serving: is the mount hung?",
-    ]);
-  });
-
-  it("is not ready without a leader, and degraded where its lease is not held as well", () => {
-    const state = nodeState(leaderless({ leaseLeftMs: () => -5 }));
+  it("is not ready without a leader, and has each condition in words and with its code", () => {
+    const full = condition("SHARE_FULL", "share a is full", "shares", "delete files");
+    const state = nodeState(
+      leaderless({ conditions: () => [full, condition("STORAGE_COLOCATED", "so it is")] }),
+    );
     assert.equal(state.health, "not-ready");
-    assert.deepEqual(state.errors, [
-      "no leader is known",
-      "the node lease is not held: files are not served",
-    ]);
+    assert.deepEqual(
+      [state.errors, state.warnings, state.notes],
+      [["no leader is known"], ["share a is full. Next: delete files"], ["so it is"]],
+    );
+    assert.deepEqual(
+      state.conditions?.map(({ code, subject, next }) => `${code} ${subject} ${next}`),
+      [
+        "LEADER_UNKNOWN node/n1 holdfast explain leader",
+        "SHARE_FULL shares delete files",
+        "STORAGE_COLOCATED node/n1 no action needed",
+      ],
+    );
   });
 });

@@ -3,6 +3,7 @@ import { checkConfig } from "../../src/node/config.js";
 import { AccountCheck, type Lists, withPrincipals } from "../../src/node/principals.js";
 import { Rights } from "../../src/node/rights.js";
 import { nullLog } from "../../src/runtime/null.js";
+import { linesOf } from "../conditions.js";
 
 const members = [
   { name: "anna", principal: "user:anna", groups: [{ name: "Staff" }] },
@@ -87,7 +88,7 @@ describe("a configuration that names a user with a domain", () => {
     assert.deepEqual(["user:anna", "user:ben"].map(isAdministrator), [false, true]);
     for (const where of ["share sales: user:", "domain.administrators: user:", "console.operators: "])
       assert.ok(
-        rights.warnings.some((text) => text.startsWith(`${where}OFFICE\\anna `)),
+        linesOf(rights.conditions(), "warning").some((text) => text.startsWith(`${where}OFFICE\\anna `)),
         where,
       );
   });

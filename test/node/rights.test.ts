@@ -7,6 +7,7 @@ import { Rights } from "../../src/node/rights.js";
 import type { Scheduler } from "../../src/runtime/api.js";
 import { nullLog } from "../../src/runtime/null.js";
 import { until } from "../until.js";
+import { linesOf } from "../conditions.js";
 
 const member = { name: "n1", raftId: 1, grpc: "127.0.0.1:7401", http: "127.0.0.1:7501" };
 const minimal = { name: "n1", data: "data", cluster: { id: "test", members: [member] } };
@@ -78,10 +79,8 @@ describe("the rights in the configuration file", () => {
     const warnings = (hostIds: boolean) => {
       const shares = [{ name: "home", path: ".", modes: true }];
       write({ ...minimal, shares, domain: { name: "OFFICE", winbind: true }, hostIds });
-      return new Rights(
-        loadConfig({ file: join(directory, "node.yaml"), env: {}, settings: [] }),
-        nullLog,
-      ).warnings.join();
+      const config = loadConfig({ file: join(directory, "node.yaml"), env: {}, settings: [] });
+      return linesOf(new Rights(config, nullLog).conditions()).join();
     };
     assert.match(warnings(false), /^share home has modes, and without hostIds all users of OFFICE/);
     assert.equal(warnings(true), "");
@@ -93,7 +92,7 @@ describe("the rights in the configuration file", () => {
     const warningsAfter = async (config: object) => {
       write(config);
       await rights.reload();
-      return rights.warnings.filter((warning) => /restarts|no effect/.test(warning));
+      return linesOf(rights.conditions(), "warning").filter((warning) => /restarts|no effect/.test(warning));
     };
     const shares = [
       { ...plans, acls: true, hidden: true, leases: "all", streams: false },
@@ -121,11 +120,14 @@ describe("the rights in the configuration file", () => {
     ]) {
       damage();
       await look(2);
-      assert.match(rights.problem, /; the previous permissions remain in effect$/);
+      assert.match(
+        linesOf(rights.conditions(), "error").join(),
+        /; the previous permissions remain in effect$/,
+      );
       assert.deepEqual(inForce(), BEFORE);
       write(withRights(["user:anna"], ["alice"]));
       await look(2);
-      assert.deepEqual([rights.problem, changes], ["", 0]);
+      assert.deepEqual([linesOf(rights.conditions(), "error").join(), changes], ["", 0]);
     }
   });
 

@@ -4,6 +4,7 @@ import { createStateMachine, type StateMachine } from "../../src/state/index.js"
 import { LocalCoordinator } from "../filenode/local-coordinator.js";
 import type { v1 } from "../../src/wire/index.js";
 import { TestTime } from "../filenode/world.js";
+import { linesOf } from "../conditions.js";
 
 type Share = Parameters<typeof settingsOf>[0];
 const share = (name: string, more: Partial<Share> = {}): Share => ({
@@ -57,7 +58,7 @@ describe("settings of shares", () => {
     await defineShares(second, () => false);
     assert.equal(known("demo")?.scaleOut, true);
     assert.deepEqual(settingDoubts(second), []);
-    assert.match(settingDoubts(first).join(), /^share demo: .*on another node/);
+    assert.match(linesOf(settingDoubts(first)).join(), /^share demo: .*on another node/);
   });
 
   it("end with their node", async () => {

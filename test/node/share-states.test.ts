@@ -1,27 +1,33 @@
 import assert from "node:assert/strict";
 import type { NodeConfig } from "../../src/node/config.js";
 import { clientAddresses, shareStates } from "../../src/node/shares/share-states.js";
+import { shareCondition } from "../../src/wire/conditions.js";
 
 describe("the state of a node's shares", () => {
   const monitor = (share: string, more = {}) => ({
     share,
     path: `/srv/${share}`,
     checking: false,
-    unserved: "",
-    doubts: [],
+    rejection: "",
+    representative: share,
+    conditions: () => [],
     ...more,
   });
 
   it("is given for each share, with its own problem only", () => {
     const monitors = [
       monitor("a"),
-      monitor("b", { checking: true, unserved: "checking share b" }),
-      monitor("c", { unserved: "share c (/srv/c): is the storage mounted?" }),
-      monitor("d", { doubts: ["share d: one node at a time serves it"] }),
+      monitor("b", { checking: true }),
+      monitor("c", { rejection: "is the storage mounted?" }),
+      monitor("d", {
+        conditions: () => [shareCondition("STORAGE_INCOHERENT", "d", "one node at a time serves it")],
+      }),
       monitor("aa"),
     ];
     assert.deepEqual(
-      shareStates(monitors, ["share aa: its storage hangs"]).map(({ health, problem }) => [health, problem]),
+      shareStates(monitors, [shareCondition("STORAGE_STALLED", "aa", "its storage hangs")]).map(
+        ({ health, problem }) => [health, problem],
+      ),
       [
         ["healthy", ""],
         ["checking", ""],

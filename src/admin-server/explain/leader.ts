@@ -1,4 +1,3 @@
-import { DISK_LOW } from "../../replica/health.js";
 import type { v1 } from "../../wire/index.js";
 import { reply, step } from "./text.js";
 import type { ExplainWorld, LeadershipView } from "./world.js";
@@ -37,8 +36,8 @@ export function explainLeader(world: ExplainWorld): v1.IExplainReply {
 function problemsOf({ self, leaderId, problems }: LeadershipView): { text: string; next: string } {
   if (leaderId !== self || problems.length === 0)
     return { text: "", next: "no action needed; to move it: holdfast leader move" };
-  const text = ` It is unhealthy: ${problems.join("; ")}.`;
-  if (!problems.includes(DISK_LOW))
+  const text = ` It is unhealthy: ${problems.map(({ text }) => text).join("; ")}.`;
+  if (!problems.some(({ code }) => code === "DATA_DISK_FULL"))
     return { text, next: "holdfast leader move transfers leadership to another voter" };
   return {
     text: `${text} Opens and locks are rejected everywhere while the leader's disk is full.`,

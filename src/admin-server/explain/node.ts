@@ -7,6 +7,7 @@ import { serverStateOf } from "./key.js";
 import { isOperationStep, operationStep, reply, span, step, stepOf } from "./text.js";
 import type { ExplainWorld, Step } from "./world.js";
 import { failoversOf } from "../former-owners.js";
+import { removedNode } from "../../wire/stored-texts.js";
 
 /** Explains a file node's state and whether it accepts new sessions. */
 export function explainNode(world: ExplainWorld, name: string): v1.IExplainReply {
@@ -29,7 +30,7 @@ export function explainNode(world: ExplainWorld, name: string): v1.IExplainReply
 
 /** Events about a node name it in their text, and in their record where they carry one. */
 function isOf(event: v1.IEvent, name: string): boolean {
-  if (event.kind === EventKind.nodeLeft) return event.text?.split(" ")[1] === name;
+  if (event.kind === EventKind.nodeLeft) return removedNode(event.text ?? "") === name;
   return event.nodeRecord?.name === name;
 }
 

@@ -1,5 +1,6 @@
 import type { StateView } from "../../state/index.js";
 import type { v1 } from "../../wire/index.js";
+import { type Condition } from "../../wire/conditions.js";
 
 /** The input of an explanation: the state at one moment, so that explaining is a pure function. */
 export interface ExplainWorld {
@@ -25,7 +26,7 @@ export interface LeadershipView {
   /** At the leader: it has committed an entry of its own term. True elsewhere. */
   readonly ready: boolean;
   /** This member's health problems, as `status` shows them. */
-  readonly problems: readonly string[];
+  readonly problems: readonly Condition[];
   readonly voters: readonly number[];
   readonly learners: readonly number[];
   /** Why this member last took part in an election. */

@@ -21,7 +21,8 @@ import { KerberosThread } from "./kerberos-thread.js";
 import { type KeytabEntry, readKeytab } from "./keytab.js";
 import { KerberosCode, KerberosError } from "./krb5.js";
 import { type DomainUser, readLogonInfo } from "./pac.js";
-import { Winbind } from "./winbind.js";
+import { UnknownDomainUser, Winbind } from "./winbind.js";
+import { type Condition, conditionIf } from "../../wire/conditions.js";
 
 /** The Kerberos services of SMB and WebDAV. */
 export type Service = "cifs" | "HTTP";
@@ -85,9 +86,9 @@ export class Domain implements Accounts {
     this.thread?.close();
   }
 
-  /** What keeps users of the domain out now, in words for an operator. */
-  get problems(): string[] {
-    return Object.values(this.problemOf).filter((problem) => problem !== "");
+  /** What keeps users of the domain out now. */
+  conditions(): Condition[] {
+    return Object.values(this.problemOf).flatMap((problem) => conditionIf("DOMAIN_FAULT", problem));
   }
 
   /** Null while tickets for this service cannot be accepted. */
@@ -156,8 +157,7 @@ export class Domain implements Accounts {
       return { login: this.loginOf(user, Number.POSITIVE_INFINITY), sessionBaseKey: user.sessionBaseKey };
     } catch (error) {
       // The response covers the domain's name, so asking again with the right one would count as a wrong password.
-      const isUnknown = error instanceof AuthenticationError && error.message.endsWith("NO_SUCH_USER");
-      if (isUnknown && response.domain !== "" && !this.isNamedBy(response)) {
+      if (error instanceof UnknownDomainUser && response.domain !== "" && !this.isNamedBy(response)) {
         const advice = `the client has named the domain ${response.domain}; log in as ${this.settings.name}\\${response.user}`;
         throw new AuthenticationError("rejected", `${error.message}: ${advice}`, response.user);
       }

@@ -211,10 +211,14 @@ export class Winbind {
   }
 }
 
+/** The domain has no account of that name. */
+export class UnknownDomainUser extends AuthenticationError {}
+
 /** `status`: as winbind names it. */
 export function domainRejection(status: string, user: string): AuthenticationError {
   const why = `the domain rejects the login: ${status}`;
-  return new AuthenticationError("rejected", why, user, NO_BYTES, ACCOUNT_STATUSES.get(status));
+  const Rejection = status === "NT_STATUS_NO_SUCH_USER" ? UnknownDomainUser : AuthenticationError;
+  return new Rejection("rejected", why, user, NO_BYTES, ACCOUNT_STATUSES.get(status));
 }
 
 interface UserInfo {

@@ -5,6 +5,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { quoted } from "../../wire/shell.js";
 import type { PosixIds } from "../identity.js";
 import type { NameService } from "./name-service.js";
+import { type Condition, condition } from "../../wire/conditions.js";
 
 /** A domain user's name and SID, or a uid with an empty SID. */
 export interface Query {
@@ -107,13 +108,15 @@ export class HostIds {
     return this.parts.nameService;
   }
 
-  /** One line for each kind of trouble, however many users have it. */
-  get warnings(): string[] {
+  /** One condition for each kind of trouble, however many users have it. */
+  conditions(): Condition[] {
     const line = (applies: (entry: Entry) => boolean, text: (users: string, first: Entry) => string) => {
       const [first, ...others] = [...this.troubled].filter(applies);
       if (first === undefined) return [];
       const users = others.length === 0 ? first.user : `${first.user} and ${others.length} more`;
-      return [`${text(users, first)}. Next: holdfast users show ${quoted(first.user)}`];
+      return [
+        condition("HOST_IDS_FAULT", text(users, first), "", `holdfast users show ${quoted(first.user)}`),
+      ];
     };
     return [
       ...line(

@@ -5,7 +5,7 @@ import type { PosixIds } from "../identity.js";
 type Run = (
   command: readonly string[],
   timeoutMs: number,
-) => Promise<{ readonly failure: string; readonly stdout: string }>;
+) => Promise<{ readonly failure: string; readonly stdout: string; readonly exitCode?: number }>;
 
 /** For each program. */
 export const LOOKUP_TIMEOUT_MS = 5_000;
@@ -61,9 +61,9 @@ export class NameService {
 
   private async getent(database: string, key: string): Promise<string> {
     if (!/^\P{Cc}{1,1024}$/u.test(key)) throw new Error("not a valid name");
-    const { failure, stdout } = await this.run(["getent", "--", database, key], LOOKUP_TIMEOUT_MS);
+    const { failure, stdout, exitCode } = await this.run(["getent", "--", database, key], LOOKUP_TIMEOUT_MS);
     if (failure === "") return stdout;
-    throw new Error(failure.endsWith("exit code 2") ? "not found" : `getent ${failure}`);
+    throw new Error(exitCode === 2 ? "not found" : `getent ${failure}`);
   }
 }
 

@@ -16,7 +16,8 @@ import { printListing, type Column } from "../output.js";
 import { collectStatus } from "../../admin/status.js";
 import { HoldfastError } from "../../wire/errors.js";
 import { limits } from "../../wire/limits.js";
-import { usersDiffer } from "./status.js";
+import { differences } from "../../admin/cluster-health.js";
+import { completed, lineOf } from "../../wire/conditions.js";
 
 /** Options of `holdfast check failover`. */
 export interface CheckOptions {
@@ -75,8 +76,7 @@ export async function checkFailover(context: CliContext, options: CheckOptions):
       `${name} (${how}), ${options.runs} time(s) or until a pause is above ${budgetMs} ms, on this cluster?`,
       options.yes ?? false,
     );
-  const differing = usersDiffer(await collectStatus(context));
-  if (differing !== null) context.say(differing);
+  for (const each of differences(await collectStatus(context))) context.say(lineOf(completed(each, "")));
   const probe = await Probe.open(context, options.share, inFlight);
   const interrupted = () => void probe.close().finally(() => process.exit(130));
   process.once("SIGINT", interrupted);

@@ -28,8 +28,13 @@ const COLUMNS: readonly Column<EventRow>[] = [
   { title: "SESSION", right: true, wide: true, show: (row) => row.session },
   { title: "HANDLE", wide: true, show: (row) => row.handle },
   { title: "CLUSTER TIME", right: true, wide: true, show: (row) => row.clusterTimeMs },
-  { title: "TEXT", text: true, show: (row) => (row.error === null ? row.text : `unreachable: ${row.error}`) },
+  { title: "TEXT", text: true, show: textOf },
 ];
+
+function textOf({ error, text, code }: EventRow): string {
+  if (error !== null) return `unreachable: ${error}`;
+  return code === undefined ? text : `${text} [${code}]`;
+}
 
 /** Where a node does not tell the date, as one of an earlier version: it is as long ago as its cluster time says. */
 function dated(rows: readonly EventRow[], nowMs: number): EventRow[] {

@@ -7,6 +7,7 @@ import { EXIT } from "../exit-codes.js";
 import { CODES } from "../explain/codes.js";
 import { duration, localTime, printable, time } from "../../wire/format.js";
 import { isForPrograms, printResponse, printDocument, renderTable, type Column } from "../output.js";
+import { explainCondition } from "../explain/conditions.js";
 
 /** What the cluster explains; anything else is an error code. */
 const KINDS: readonly string[] = ["session", "handle", "key", "node", "leader"];
@@ -15,7 +16,7 @@ const KINDS: readonly string[] = ["session", "handle", "key", "node", "leader"];
 export async function explain(context: CliContext, what: string, id: string | undefined): Promise<number> {
   if (!KINDS.includes(what)) {
     if (id !== undefined) throw usageError(`explain ${what} ${id}: there is no such kind`, USAGE);
-    return explainCode(context, what);
+    return explainCondition(context, what) ?? explainCode(context, what);
   }
   if (what !== "leader" && id === undefined)
     throw usageError(`explain ${what} requires an id`, `holdfast ${what}s`);

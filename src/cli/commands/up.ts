@@ -113,7 +113,9 @@ export async function up(context: CliContext, options: UpOptions): Promise<numbe
 }
 
 function start(context: CliContext, node: LocalNode): NodeProcess {
-  return new NodeProcess(node, (line) => context.say(`${node.name}: ${line}`));
+  return new NodeProcess(node, (line) =>
+    context.say(`${node.name}: ${line.replace(`${node.name} listens: `, "listening on ")}`),
+  );
 }
 
 /** Null when all answer, else the exit code of the first one that ended, or of a time-out. */

@@ -49,7 +49,7 @@ export class Follower {
       gone = false;
       request.fromRevision = Math.max(request.fromRevision, chunk.resumeRevision);
       this.resume.set(address, request.fromRevision);
-      for (const event of chunk.events) this.offer(toRow(event));
+      chunk.events.forEach((event, i) => this.offer(toRow(event, chunk.topics[i])));
     };
     while (!signal.aborted) {
       const why = await readEvents(address, request, Infinity, take, signal).then(

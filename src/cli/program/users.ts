@@ -86,11 +86,16 @@ export function addUsers(program: Command): void {
         (await commands()).setGid(context, group, gid, o.users),
       ),
     );
-  addCommand(users, "list", {
-    does: "List the users and their credentials",
-    examples: ["holdfast users list"],
-    globals: "query",
-  })
+  addCommand(
+    users,
+    "list",
+    {
+      does: "List the users and their credentials",
+      examples: ["holdfast users list"],
+      globals: "query",
+    },
+    { isDefault: true },
+  )
     .addOption(file())
     .action(action<[FileOption]>(async (context, o) => (await commands()).listUsers(context, o.users)));
   addCommand(users, "show <name>", {

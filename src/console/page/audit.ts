@@ -57,7 +57,7 @@ function notesOn({ lines, read, off, problems }: AuditView): string[] {
   return [
     ...(read.length === 0 ? [] : [`${shown} ${read.join(", ")}.`]),
     ...(off.length === 0 ? [] : [`The audit log is off at ${off.join(", ")}. ${turnOn}`]),
-    ...problems.map((problem) => `Missing are the lines of ${problem}`),
+    ...problems.map((problem) => `Some lines are missing. ${problem}`),
   ];
 }
 

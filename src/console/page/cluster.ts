@@ -1,4 +1,4 @@
-import type { Lane, MoveView, NodeView, Picture, WaitView } from "../picture.js";
+import type { ConditionView, Lane, MoveView, NodeView, Picture, WaitView } from "../picture.js";
 import { el, keep, pathText, svg, table } from "./dom.js";
 import { changeButton } from "./question.js";
 import { serversSection } from "./servers.js";
@@ -8,24 +8,26 @@ import { clock, howLong, visible } from "./words.js";
 export function clusterPage(): { readonly root: HTMLElement; show(picture: Picture): void } {
   const headline = el("h1", {}, "Connecting");
   const lead = el("p", { class: "lead" });
-  const warning = el("span");
-  const warned = el("p", { hidden: true }, el("span", { class: "tag first warn" }, "warning"), " ", warning);
+  const conditions = el("div", { class: "card conditions" });
+  const attention = el("section", { hidden: true }, el("h2", {}, "Conditions"), conditions);
   const nodes = el("tbody");
   const waits = el("div", { class: "card" });
   const waiting = el("section", { hidden: true }, el("h2", {}, "Blocked clients"), waits);
   const servers = serversSection();
   const lanes = el("div");
   const moves = el("div");
+  const span = el("span", {}, "The last hour");
   const hour = el(
     "section",
     {},
-    el("h2", {}, "The last hour", el("small", { class: "wide" }, "thick: leader, thin: up, dotted: down")),
+    el("h2", {}, span, el("small", { class: "wide" }, "thick: leader, thin: up, dotted: down")),
     el("div", { class: "card" }, lanes, moves),
   );
   const root = el(
     "div",
     {},
-    el("div", { "aria-live": "polite" }, headline, lead, warned),
+    el("div", { "aria-live": "polite" }, headline, lead),
+    attention,
     el("h2", {}, "Nodes"),
     table(["Node", "Sessions", "Open files", "fsync p99", "Lag", "Uptime", ""], 3, nodes),
     servers.root,
@@ -38,9 +40,8 @@ export function clusterPage(): { readonly root: HTMLElement; show(picture: Pictu
       const { quorum, forbidden } = picture;
       if (headline.textContent !== picture.headline) headline.textContent = picture.headline;
       if (lead.textContent !== picture.lead) lead.textContent = picture.lead;
-      const text = visible(picture.virtualIp?.warning ?? "");
-      warned.hidden = text === "";
-      if (warning.textContent !== text) warning.textContent = text;
+      attention.hidden = picture.conditions.length === 0;
+      keep(conditions, picture.conditions, ({ code, text }) => `${code} ${text}`, conditionRow);
       keep(
         nodes,
         picture.nodes.map(steady),
@@ -57,13 +58,35 @@ export function clusterPage(): { readonly root: HTMLElement; show(picture: Pictu
         (wait) => waitRow(wait, forbidden),
         forbidden,
       );
-      lanes.replaceChildren(drawing(picture.lanes, picture.atMs));
+      const [spanMs, words] = spanOf(picture.lanes, picture.atMs);
+      span.textContent = `The last ${words}`;
+      // A phone shows no lanes, so without a move there is nothing below the heading.
+      hour.classList.toggle("lanes-only", picture.moves.length === 0);
+      lanes.replaceChildren(drawing(picture.lanes, picture.atMs, spanMs));
       keep(moves, picture.moves, ({ id }) => id, moveRow);
     },
   };
 }
 
-/** Without what changes all the time and tells nothing. */
+const LOOKS: Record<string, string> = { critical: "bad", error: "bad", warning: "warn" };
+
+function conditionRow({ code, severity, nodes, text, next }: ConditionView): Element {
+  return el(
+    "div",
+    { class: "condition" },
+    el("span", { class: `tag ${LOOKS[severity] ?? ""}` }, severity),
+    el(
+      "div",
+      {},
+      nodes.length > 0 && el("b", {}, `${nodes.join(", ")}: `),
+      visible(text),
+      el("span", { class: "under" }, `Next: ${visible(next)}`),
+    ),
+    el("code", { title: `holdfast explain ${code}` }, code),
+  );
+}
+
+/** A node without the figures that change all the time and tell nothing. */
 function steady(node: NodeView): NodeView {
   const sync = node.syncMs === null ? null : Math.round(node.syncMs * 10) / 10;
   const up = node.upMs === null ? null : node.upMs - (node.upMs % (node.upMs < 60_000 ? 1000 : 60_000));
@@ -168,13 +191,21 @@ function moveRow(move: MoveView): Element {
 const WIDTH = 1000;
 const LEFT = 48;
 const LANE = 30;
-const HOUR_MS = 3_600_000;
-/** The axis of a young cluster is the shortest of these that holds its lanes. */
-const SPANS_MS = [60_000, 240_000, 1_200_000];
+const MINUTE_MS = 60_000;
+type Span = readonly [ms: number, words: string];
+const SHORT_SPANS: readonly Span[] = [
+  [MINUTE_MS, "minute"],
+  [4 * MINUTE_MS, "4 minutes"],
+  [20 * MINUTE_MS, "20 minutes"],
+];
 
-function drawing(lanes: readonly Lane[], nowMs: number): Element {
+/** The axis of a young cluster is the shortest that holds its lanes. */
+function spanOf(lanes: readonly Lane[], nowMs: number): Span {
   const firstMs = Math.min(...lanes.map(({ parts }) => parts[0]?.fromMs ?? nowMs));
-  const spanMs = SPANS_MS.find((ms) => nowMs - firstMs <= ms) ?? HOUR_MS;
+  return SHORT_SPANS.find(([ms]) => nowMs - firstMs <= ms) ?? [60 * MINUTE_MS, "hour"];
+}
+
+function drawing(lanes: readonly Lane[], nowMs: number, spanMs: number): Element {
   const fromMs = nowMs - spanMs;
   const x = (ms: number) => LEFT + ((WIDTH - LEFT) * (ms - fromMs)) / spanMs;
   const height = lanes.length * LANE + 24;
@@ -182,7 +213,7 @@ function drawing(lanes: readonly Lane[], nowMs: number): Element {
     class: "lanes",
     viewBox: `0 0 ${WIDTH} ${height}`,
     role: "img",
-    "aria-label": "The state of each node in the last hour",
+    "aria-label": "The state of each node over time",
   });
   for (let quarter = 0; quarter <= 4; quarter++) {
     const ms = fromMs + (quarter * spanMs) / 4;
@@ -192,7 +223,7 @@ function drawing(lanes: readonly Lane[], nowMs: number): Element {
       svg(
         "text",
         { x: x(ms), y: height - 4, "text-anchor": anchor },
-        quarter === 4 ? "now" : clock(ms, spanMs === SPANS_MS[0]),
+        quarter === 4 ? "now" : clock(ms, spanMs === MINUTE_MS),
       ),
     );
   }

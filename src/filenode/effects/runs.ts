@@ -12,9 +12,10 @@ import { cleanEffect, type EffectOutcome, performEffect, resolveEffect } from ".
 import { effectReply, type EffectRun, outcomeClassOf, outcomeOpen, TakenBack } from "./outcome.js";
 import type { KnownWorkspaces } from "./workspace.js";
 import type { OwnedSession } from "../sessions/sessions.js";
-import type { EffectRuns, PendingOperations, Performed } from "./table.js";
+import type { EffectRuns, Performed } from "./table.js";
 import { interceptVfs } from "../../vfs/intercept.js";
 import { modeOf } from "../commit/policy.js";
+import { type Condition } from "../../wire/conditions.js";
 
 type Act = (vfs: Vfs, known: KnownWorkspaces, inPlace: boolean) => Promise<EffectOutcome>;
 
@@ -129,7 +130,7 @@ export function endUnfinished(core: NodeCore): void {
 }
 
 /** The operations that this node has not ended for some time. One that only lacks its commit is no fault of the storage. */
-export function stuckEffects(core: NodeCore): PendingOperations {
+export function stuckEffects(core: NodeCore): Condition[] {
   const { stuck, finished, performed } = core.effects;
   return stuck.report(
     core.options.runtime.clock.monotonicMs(),

@@ -5,6 +5,7 @@ import type { VfsStat } from "../../vfs/api.js";
 import type { HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { KnownWorkspaces } from "./workspace.js";
+import { type Condition, condition, shareCondition } from "../../wire/conditions.js";
 
 const FINISHED_KEPT = 10_000;
 
@@ -58,14 +59,6 @@ interface Pending {
   readonly why: string;
 }
 
-/** For `holdfast status`. The texts hold no age, since each change of a problem is an event. */
-export interface PendingOperations {
-  /** The storage fails each attempt. */
-  readonly problems: string[];
-  /** They are slow, as on a busy storage, which leaves the node healthy. */
-  readonly warnings: string[];
-}
-
 /** Effects that stay pending, because each attempt fails or one does not end. They block their paths at all nodes. */
 export class StuckEffects {
   private readonly byId = new Map<number, Pending>();
@@ -88,23 +81,34 @@ export class StuckEffects {
   }
 
   /** The oldest few of those that `counts`. */
-  report(nowMs: number, counts: (record: v1.IEffectRecord) => boolean): PendingOperations {
+  report(nowMs: number, counts: (record: v1.IEffectRecord) => boolean): Condition[] {
     const stuck = [...this.byId.values()].filter(
       ({ record, sinceMs }) => nowMs - sinceMs >= STUCK_MS && counts(record),
     );
-    return {
-      problems: linesOf(stuck.filter(({ why }) => why !== "")),
-      warnings: linesOf(stuck.filter(({ why }) => why === "")),
-    };
+    return [
+      ...conditionsOf(
+        "OPERATION_STUCK",
+        stuck.filter(({ why }) => why !== ""),
+      ),
+      ...conditionsOf(
+        "OPERATION_SLOW",
+        stuck.filter(({ why }) => why === ""),
+      ),
+    ];
   }
 }
 
-function linesOf(stuck: readonly Pending[]): string[] {
-  const lines = stuck
+function conditionsOf(code: "OPERATION_STUCK" | "OPERATION_SLOW", stuck: readonly Pending[]): Condition[] {
+  const shown = stuck
     .slice(0, SHOWN)
-    .map(
-      ({ record, why }) =>
-        `share ${record.share}: an operation on ${JSON.stringify(record.path)} stays pending and blocks that path: ${why || "it is slow, and has not failed"}`,
+    .map(({ record, why }) =>
+      shareCondition(
+        code,
+        record.share ?? "",
+        `an operation on ${JSON.stringify(record.path)} stays pending and blocks that path: ${why || "it is slow, and has not failed"}`,
+      ),
     );
-  return stuck.length > SHOWN ? [...lines, `more operations stay pending: ${stuck.length - SHOWN}`] : lines;
+  return stuck.length > SHOWN
+    ? [...shown, condition(code, `more operations stay pending: ${stuck.length - SHOWN}`)]
+    : shown;
 }

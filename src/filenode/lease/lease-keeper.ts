@@ -8,6 +8,7 @@ import type { NodeLease } from "../api.js";
 import type { Vfs } from "../../vfs/api.js";
 import { Canary } from "../../vfs/canary.js";
 import { LeaseTerm, MEMBERS_EVERY_MS } from "../../wire/lease-term.js";
+import { type Condition, shareCondition } from "../../wire/conditions.js";
 
 /** Carries heartbeats to coordinators. `send` never throws and never blocks; what cannot be sent is dropped. */
 export interface HeartbeatNetwork {
@@ -172,15 +173,19 @@ export class LeaseKeeper implements NodeLease {
     return !canary.healthy && !goesOn;
   }
 
-  /** For an operator: each unresponsive share. */
-  get doubts(): string[] {
+  /** Each unresponsive share. */
+  conditions(): Condition[] {
     const kept = this.withheld === "" ? "; no other node does better, so calls wait here" : "";
     return this.canaries
       .filter((canary) => !canary.healthy && this.unserved === "")
       .map(({ share, failure }) =>
-        failure === ""
-          ? `share ${share}: its storage hangs${kept}`
-          : `share ${share}: its mount fails (${failure})${kept}: check the storage, and mount it again`,
+        shareCondition(
+          "STORAGE_STALLED",
+          share,
+          failure === ""
+            ? `its storage hangs${kept}`
+            : `its mount fails (${failure})${kept}: check the storage, and mount it again`,
+        ),
       );
   }
 

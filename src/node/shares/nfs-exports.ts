@@ -8,6 +8,7 @@ import { listText } from "../../wire/typed-values.js";
 import { ANONYMOUS } from "../principals.js";
 import type { Share } from "./share-catalog.js";
 import { rightsOf } from "./share-settings.js";
+import { type Condition, lineOf, shareCondition } from "../../wire/conditions.js";
 
 type FindUser = (name: string) => User | null;
 
@@ -27,10 +28,10 @@ export function principalOfAccount(account: string, find: FindUser): string | nu
 }
 
 /** A line for each export, and each entry of `networks`, that does not do what it seems to. */
-export function exportWarnings(
+export function exportConditions(
   { shares, nfs }: { readonly shares: readonly Share[]; readonly nfs?: object | undefined },
   users: ExportUsers | null,
-): string[] {
+): Condition[] {
   return shares.flatMap((share) => {
     const exports = share.nfs ?? [];
     const doubts = exports.flatMap((each, i) => {
@@ -49,8 +50,13 @@ export function exportWarnings(
       if (singleHostDoubt(network) !== "") doubts.push(`${network} in networks ${singleHostDoubt(network)}`);
     if (exports.length > 0 && nfs === undefined)
       doubts.push("it has NFS exports, and nfs.listen is not set (holdfast up sets it with --nfs)");
-    return doubts.map((doubt) => `share ${share.name}: ${doubt}`);
+    return doubts.map((doubt) => shareCondition("EXPORT_DOUBTFUL", share.name, doubt));
   });
+}
+
+/** The same as lines, for commands that check a configuration. */
+export function exportWarnings(...checked: Parameters<typeof exportConditions>): string[] {
+  return exportConditions(...checked).map(lineOf);
 }
 
 /** Whether all addresses of one network are in another. */

@@ -5,8 +5,9 @@ import type { Vfs } from "../../vfs/api.js";
 import type { ShareMonitor } from "../../vfs/shares/monitor.js";
 import { v1 } from "../../wire/index.js";
 import type { Share } from "./share-catalog.js";
+import { type Condition, conditionIf, ofShare } from "../../wire/conditions.js";
 
-/** What the served shares stand on. */
+/** The dependencies of `ServedShares`. */
 export interface ServedSharesParts {
   readonly node: string;
   readonly runtime: Runtime;
@@ -57,16 +58,18 @@ export class ServedShares {
     return [...this.monitors("served"), ...this.monitors("new")];
   }
 
-  /** Why the node may not serve; empty when it may. */
-  get unserved(): string {
+  /** The first share that the node must serve and cannot, which keeps it from serving any. */
+  get blocking(): ShareMonitor | undefined {
     for (const { monitor, stage } of this.entries.values())
-      if (stage === "served" && monitor.unserved !== "") return monitor.unserved;
-    return "";
+      if (stage === "served" && monitor.unserved !== "") return monitor;
+    return undefined;
   }
 
-  get doubts(): string[] {
-    const ofNew = this.monitors("new").flatMap(({ unserved }) => unserved || []);
-    return [...ofNew, ...this.monitors("served").flatMap(({ doubts }) => doubts)];
+  conditions(): Condition[] {
+    const ofNew = this.monitors("new").flatMap(({ share, checking, unserved }) =>
+      conditionIf(checking ? "SHARE_CHECKING" : "SHARE_NOT_SERVED", unserved, ofShare(share)),
+    );
+    return [...ofNew, ...this.all.flatMap((monitor) => monitor.conditions())];
   }
 
   async untilActive(share: string): Promise<void> {

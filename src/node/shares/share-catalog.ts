@@ -9,6 +9,7 @@ import { checkShares, type NodeConfig } from "../config.js";
 import { problemOf } from "../schema/problems.js";
 import { fieldsWith, type ShareField, shareSchema } from "../schema/share.js";
 import { type Aliases, type Withheld, withoutOverlaps } from "./overlap.js";
+import { type Condition, condition, ofShare, shareCondition } from "../../wire/conditions.js";
 
 export type Share = NodeConfig["shares"][number];
 
@@ -22,11 +23,10 @@ export const CHANGED = "$changed";
 export interface Catalog {
   readonly shares: Share[];
   readonly withheld: readonly Withheld<Share>[];
-  /** Those, and the ones that are removed or defined in a way that this node rejects. They are closed to all clients. */
+  /** The withheld shares, and those that are removed or defined in a way that this node rejects. They are closed to all clients. */
   readonly closed: readonly string[];
-  readonly problems: readonly string[];
-  /** What leaves the node healthy: an earlier release has served it, and a rolling upgrade has to go on. */
-  readonly warnings: readonly string[];
+  /** An overlap is only a warning: an earlier release has served such shares, and a rolling upgrade has to go on. */
+  readonly conditions: readonly Condition[];
 }
 
 /** What a node's configuration says about the shares that operators define. */
@@ -42,8 +42,7 @@ export function catalogOf(
 ): Catalog {
   const shares = new Map(inFile.map((share) => [share.name, share]));
   const closed: string[] = [];
-  const problems: string[] = [];
-  const warnings: string[] = [];
+  const conditions: Condition[] = [];
   for (const record of records) {
     const { definition } = record;
     if (!definition) continue;
@@ -52,12 +51,25 @@ export function catalogOf(
       if (definition !== REMOVED) {
         const share = definedShare(name, definition, shares.get(name), host);
         const why = hasOwnPath(definition) ? snapshotsRejection(share, host.shareRoots) : "";
-        if (why !== "") warnings.push(`share ${name} has no previous versions here: ${why}`);
+        if (why !== "")
+          conditions.push(
+            condition(
+              "SNAPSHOTS_UNUSABLE",
+              `share ${name} has no previous versions here: ${why}`,
+              ofShare(name),
+            ),
+          );
         shares.set(name, why === "" ? share : { ...share, snapshots: undefined });
         continue;
       }
     } catch (error) {
-      problems.push(`share ${name} is not served here: ${(error as Error).message}`);
+      conditions.push(
+        condition(
+          "SHARE_NOT_SERVED",
+          `share ${name} is not served here: ${(error as Error).message}`,
+          ofShare(name),
+        ),
+      );
     }
     shares.delete(name);
     closed.push(name);
@@ -67,12 +79,12 @@ export function catalogOf(
     if (asOpened?.path !== share.path) continue;
     const pending = differences(share, asOpened, fieldsWith("open"));
     if (pending.length > 0) shares.set(name, withFields(share, asOpened, pending));
-    warnings.push(...restartWarning(name, pending));
+    conditions.push(...restartWarning(name, pending));
   }
   const { served, withheld } = withoutOverlaps([...shares.values()], aliases);
   closed.push(...withheld.map(({ share }) => share.name));
-  warnings.push(...withheld.map(({ why }) => why));
-  return { shares: served, withheld, closed, problems, warnings };
+  conditions.push(...withheld.map(({ share, why }) => condition("SHARE_OVERLAPS", why, ofShare(share.name))));
+  return { shares: served, withheld, closed, conditions };
 }
 
 /** The catalog without the shares whose protection is in doubt. `doubts` has the reasons, by share. */
@@ -85,7 +97,10 @@ export function withoutDoubted(catalog: Catalog, doubts: ReadonlyMap<string, str
     shares: catalog.shares.filter(({ name }) => !doubts.has(name)),
     withheld: [...catalog.withheld, ...doubted],
     closed: [...catalog.closed, ...doubted.map(({ share }) => share.name)],
-    problems: [...catalog.problems, ...doubted.map(({ why }) => why)],
+    conditions: [
+      ...catalog.conditions,
+      ...doubted.map(({ share, why }) => condition("SHARE_WITHHELD", why, ofShare(share.name))),
+    ],
   };
 }
 
@@ -116,10 +131,16 @@ export function differences(a: Share, b: Share, fields: readonly ShareField[]): 
   return fields.filter((field) => !isDeepStrictEqual(meaning(a, field), meaning(b, field)));
 }
 
-export function restartWarning(share: string, fields: readonly ShareField[]): string[] {
+export function restartWarning(share: string, fields: readonly ShareField[]): Condition[] {
   return fields.length === 0
     ? []
-    : [`share ${share}: the change of ${fields.join(", ")} takes effect when the node restarts`];
+    : [
+        shareCondition(
+          "RESTART_NEEDED",
+          share,
+          `the change of ${fields.join(", ")} takes effect when the node restarts`,
+        ),
+      ];
 }
 
 const hasOwnPath = (definition: string) => (JSON.parse(definition) as Partial<Share>).path !== undefined;

@@ -10,6 +10,7 @@ import { withoutDefaults } from "../../wire/export-entries.js";
 import type { v1 } from "../../wire/index.js";
 import type { NodeConfig } from "../config.js";
 import { fieldsWith } from "../schema/share.js";
+import { type Condition, shareCondition } from "../../wire/conditions.js";
 
 type Share = NodeConfig["shares"][number];
 
@@ -64,17 +65,20 @@ export async function defineShares(
     }
 }
 
-/** Shares of which another node's configuration says something else, in words for an operator. */
-export function settingDoubts({ config, replica }: Pick<SettingsParts, "config" | "replica">): string[] {
+/** Shares of which another node's configuration says something else. */
+export function settingDoubts({ config, replica }: Pick<SettingsParts, "config" | "replica">): Condition[] {
   if (!supports(replica.state.cluster(), "replicatedShareSettings")) return [];
   return config.shares
     .filter((share) => !isInForce(replica, settingsOf(share)))
-    .map(
-      ({ name }) =>
-        `share ${name}: ${fieldsWith("lastStart")
+    .map(({ name }) =>
+      shareCondition(
+        "SHARE_SETTINGS_CONFLICT",
+        name,
+        `${fieldsWith("lastStart")
           .join(", ")
           .replace(/,(?= \w+$)/, " or")} differ on another node, which started later: ` +
-        "make the configurations the same and restart the nodes",
+          "make the configurations the same and restart the nodes",
+      ),
     );
 }
 

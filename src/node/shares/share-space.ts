@@ -5,6 +5,7 @@ import { ReportedSize } from "../../vfs/reported-size.js";
 import { freePart } from "../../vfs/shares/free-space.js";
 import type { v1 } from "../../wire/index.js";
 import type { Share } from "./share-catalog.js";
+import { type Condition, condition, type ConditionCode, CONDITIONS } from "../../wire/conditions.js";
 
 export const SPACE_TIMEOUT_MS = 1_000;
 /** deploy/monitoring/alerts.yml has the same bound. */
@@ -17,9 +18,9 @@ export interface Measured {
   readonly space: VfsSpace | null;
 }
 
-/** They have no figures, so that all nodes say the same and `status` prints it once. */
-export function spaceWarnings(shares: readonly Measured[]): string[] {
-  const warning = (state: string, applies: (free: number) => boolean) => {
+/** The warnings have no figures, so that all nodes say the same and `status` prints it once. */
+export function spaceWarnings(shares: readonly Measured[]): Condition[] {
+  const warning = (code: ConditionCode, state: string, applies: (free: number) => boolean) => {
     const names = shares.flatMap(({ share, space }) => (applies(freePart(space)) ? [share] : [])).sort();
     if (names.length === 0) return [];
     const more = names.length > NAMES_SHOWN ? ` and ${names.length - NAMES_SHOWN} more` : "";
@@ -27,11 +28,12 @@ export function spaceWarnings(shares: readonly Measured[]): string[] {
       names.length === 1
         ? `share ${names[0]} is`
         : `shares ${names.slice(0, NAMES_SHOWN).join(", ")}${more} are`;
-    return [`${subject} ${state}. Next: delete files, raise the quota, or add storage`];
+    return [condition(code, `${subject} ${state}`, "shares", CONDITIONS[code].next)];
   };
   return [
-    ...warning("full", (free) => free === 0),
+    ...warning("SHARE_FULL", "full", (free) => free === 0),
     ...warning(
+      "SHARE_NEARLY_FULL",
       `over ${100 - NEARLY_FULL_PERCENT}% full`,
       (free) => free > 0 && free * 100 < NEARLY_FULL_PERCENT,
     ),

@@ -2,28 +2,31 @@ import type { ShareMonitor } from "../../vfs/shares/monitor.js";
 import { isUnspecified, parseAddress } from "../../wire/address.js";
 import type { v1 } from "../../wire/index.js";
 import type { NodeConfig } from "../config.js";
+import { type Condition, ofShare, withoutShare } from "../../wire/conditions.js";
 
-type Monitor = Pick<ShareMonitor, "share" | "path" | "checking" | "unserved" | "doubts"> &
-  Partial<Pick<ShareMonitor, "representative">>;
+type Monitor = Pick<
+  ShareMonitor,
+  "share" | "path" | "checking" | "rejection" | "conditions" | "representative"
+>;
 
-/** The health of each share's storage on this host. `stalls` are the lease keeper's doubts, which begin with "share NAME: ". */
-export function shareStates(monitors: readonly Monitor[], stalls: readonly string[]): v1.IShareState[] {
-  return monitors.map(({ share, path, checking, unserved, doubts, representative = share }) => {
-    const state = (health: string, problems: readonly string[]) => {
-      const bare = problems.map((text) =>
-        text.replace(`share ${share} (${path}): `, "").replace(`share ${share}: `, ""),
-      );
-      return { name: share, path, health, problem: bare.join("; ") };
-    };
+/** The health of each share's storage on this host. `stalls` are the lease keeper's conditions. */
+export function shareStates(monitors: readonly Monitor[], stalls: readonly Condition[]): v1.IShareState[] {
+  const stallsOf = (name: string) =>
+    stalls.filter(({ subject }) => subject === ofShare(name)).map(withoutShare);
+  return monitors.map((monitor) => {
+    const { share, path, checking, rejection, representative } = monitor;
+    const state = (health: string, problems: readonly string[]) => ({
+      name: share,
+      path,
+      health,
+      problem: problems.join("; "),
+    });
     if (checking) return state("checking", []);
-    const stallsOf = (name: string) =>
-      stalls
-        .filter((text) => text.startsWith(`share ${name}: `))
-        .map((text) => text.replace(`share ${name}: `, ""));
-    const own = unserved === "" ? stallsOf(share) : [unserved];
+    const own = rejection === "" ? stallsOf(share) : [rejection];
     const failures = own.length > 0 ? own : stallsOf(representative);
     if (failures.length > 0) return state("failed", failures);
-    return state(doubts.length > 0 ? "degraded" : "healthy", doubts);
+    const errors = monitor.conditions().filter(({ severity }) => severity === "error");
+    return state(errors.length > 0 ? "degraded" : "healthy", errors.map(withoutShare));
   });
 }
 

@@ -32,12 +32,16 @@ import {
   snapshotsRejection,
 } from "./share-catalog.js";
 import { settingsOf } from "./share-settings.js";
+import { lineOf, ofShare } from "../../wire/conditions.js";
 
 /** What the calls about shares stand on. */
 export interface SharesAdminParts {
   readonly config: Pick<NodeConfig, "roles" | "name" | "shareRoots" | "domain" | "fence">;
   readonly replica: Pick<Replica, "state" | "propose" | "readBarrier">;
-  readonly rights: Pick<Rights, "catalog" | "sharesInFile" | "accountCheck" | "exportWarnings" | "warnings">;
+  readonly rights: Pick<
+    Rights,
+    "catalog" | "sharesInFile" | "accountCheck" | "exportConditions" | "conditions"
+  >;
   readonly clock: Clock;
   readonly timeoutMs: number;
 }
@@ -111,8 +115,8 @@ class SharesAdmin {
         ? []
         : [
             ...this.checkLists(share),
-            ...this.parts.rights.exportWarnings([share]),
-            ...idleShareSettings([share]),
+            ...this.parts.rights.exportConditions([share]).map(lineOf),
+            ...idleShareSettings([share]).map(lineOf),
             ...this.endOfModes(share),
           ];
     if (isNew && share) await this.checkDirectory(share);
@@ -203,7 +207,10 @@ class SharesAdmin {
       { share: settingsOf(share), replaces, isNew, dropsDefinition: true },
       deadlineMs,
     );
-    warnings.push(...rights.warnings.filter((warning) => warning.startsWith(`share ${name}: `)));
+    const left = rights
+      .conditions()
+      .filter(({ severity, subject }) => severity === "warning" && subject === ofShare(name));
+    warnings.push(...left.map(lineOf));
     return { warnings };
   }
 
@@ -345,12 +352,13 @@ class SharesAdmin {
     } catch (error) {
       // Inside a share, a client could put a link where root is about to change the owner.
       const outer = this.all.find((other) => other.path !== path && isWithin(other.path, path));
-      throw notNow(
-        `${where}: ${(error as Error).message}`,
-        outer
+      const { message, code } = error as NodeJS.ErrnoException;
+      throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, `${where}: ${message}`, {
+        next: outer
           ? `choose a directory outside the share ${outer.name}`
           : `on a host: install -d -o ${process.getuid?.()} ${quoted(path)}`,
-      );
+        ...(code === "ENOENT" && { errno: code }),
+      });
     }
     const own = await realPathOf(path);
     const roots = await Promise.all(config.shareRoots.map(realPathOf));

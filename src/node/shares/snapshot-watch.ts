@@ -1,6 +1,7 @@
 import type { Clock } from "../../runtime/api.js";
 import { Snapshots } from "../../vfs/snapshot-list.js";
 import type { Share } from "./share-catalog.js";
+import { type Condition, shareCondition } from "../../wire/conditions.js";
 
 const LOOK_EVERY_MS = 10_000;
 
@@ -24,14 +25,14 @@ export class SnapshotWatch {
     void this.look(watched);
   }
 
-  /** As of the last look, which is repeated while something is wrong or there is no snapshot. */
-  warnings(shares: readonly Share[]): string[] {
+  /** What the last look has found, which is repeated while something is wrong or there is no snapshot. */
+  conditions(shares: readonly Share[]): Condition[] {
     return shares.flatMap(({ name }) => {
       const watched = this.watched.get(name);
       if (watched === undefined) return [];
       const { problem } = watched.snapshots;
       if (watched.dueMs <= this.clock.monotonicMs()) void this.look(watched);
-      return problem === "" ? [] : [`share ${name}: snapshots: ${problem}`];
+      return problem === "" ? [] : [shareCondition("SNAPSHOTS_UNUSABLE", name, `snapshots: ${problem}`)];
     });
   }
 

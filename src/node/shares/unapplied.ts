@@ -13,6 +13,7 @@ import {
   type Share,
   withFields,
 } from "./share-catalog.js";
+import { type Condition, shareCondition } from "../../wire/conditions.js";
 
 /** The shares of a running node, after it has taken up what it can of those that are `written` in its file. */
 export function reloadedShares(before: readonly Share[], written: readonly Share[]): Share[] {
@@ -30,7 +31,7 @@ export function unappliedShareSettings(
   loaded: readonly Share[],
   records: readonly v1.IShareRecord[],
   host: Host,
-): string[] {
+): Condition[] {
   const { shares, withheld } = catalogOf(loaded, records, host);
   const inForce = new Map(
     [...shares, ...withheld.map(({ share }) => share)].map((share) => [share.name, share]),
@@ -42,21 +43,38 @@ export function unappliedShareSettings(
     ...left.flatMap(({ name }) =>
       definitionOf(name) === REMOVED || "path" in JSON.parse(definitionOf(name) || "{}")
         ? []
-        : [`share ${name}: it has left the configuration file, and is served until the node restarts`],
+        : [
+            shareCondition(
+              "RESTART_NEEDED",
+              name,
+              "it has left the configuration file, and is served until the node restarts",
+            ),
+          ],
     ),
   ];
 }
 
-function warningsOf(written: Share, inForce: Share | undefined, definition: string): string[] {
+function warningsOf(written: Share, inForce: Share | undefined, definition: string): Condition[] {
   const { name } = written;
   const reset = `holdfast shares reset ${quoted(name)}`;
   if (definition === REMOVED)
     return [
-      `share ${name}: its entry in the configuration file has no effect, since the share was removed. Next: delete the entry, or ${reset} to serve it again`,
+      shareCondition(
+        "SETTING_IGNORED",
+        name,
+        "its entry in the configuration file has no effect, since the share was removed",
+        `delete the entry, or ${reset} to serve it again`,
+      ),
     ];
   if (inForce === undefined)
     return definition === ""
-      ? [`share ${name}: it is new in the configuration file, and is served once the node restarts`]
+      ? [
+          shareCondition(
+            "RESTART_NEEDED",
+            name,
+            "it is new in the configuration file, and is served once the node restarts",
+          ),
+        ]
       : [];
   const differing = differences(written, inForce, SHARE_FIELDS);
   if (definition === "") return restartWarning(name, differing);
@@ -71,7 +89,12 @@ function warningsOf(written: Share, inForce: Share | undefined, definition: stri
     ...(hidden.length === 0
       ? []
       : [
-          `share ${name}: the configuration file has no effect on ${hidden.join(", ")}, since the cluster stores this share's settings. Next: ${reset} to use the file, or make the two agree`,
+          shareCondition(
+            "SETTING_IGNORED",
+            name,
+            `the configuration file has no effect on ${hidden.join(", ")}, since the cluster stores this share's settings`,
+            `${reset} to use the file, or make the two agree`,
+          ),
         ]),
     ...restartWarning(
       name,
@@ -81,11 +104,13 @@ function warningsOf(written: Share, inForce: Share | undefined, definition: stri
 }
 
 /** Settings that count only together with another. */
-export function idleShareSettings(shares: readonly Share[]): string[] {
+export function idleShareSettings(shares: readonly Share[]): Condition[] {
   return shares.flatMap(({ name, acls, accessBasedEnumeration, modes, newFileMode }) => [
     ...(accessBasedEnumeration && !acls
-      ? [`share ${name}: accessBasedEnumeration has no effect without acls`]
+      ? [shareCondition("SETTING_IGNORED", name, "accessBasedEnumeration has no effect without acls")]
       : []),
-    ...(newFileMode && !modes ? [`share ${name}: newFileMode has no effect without modes`] : []),
+    ...(newFileMode && !modes
+      ? [shareCondition("SETTING_IGNORED", name, "newFileMode has no effect without modes")]
+      : []),
   ]);
 }

@@ -3,6 +3,7 @@ import { supports } from "../../state/index.js";
 import { parseAddress } from "../../wire/address.js";
 import type { v1 } from "../../wire/index.js";
 import type { AddressHost } from "./host.js";
+import { type Condition, condition, ofNode } from "../../wire/conditions.js";
 
 /** The time between two rounds, and the timeout of a probe. */
 export const PROBE_MS = 400;
@@ -63,13 +64,20 @@ export class ClientNetwork {
     this.suspect(faultsOf(node, missesOf.set(node, misses)));
   }
 
-  warnings(): string[] {
+  conditions(): Condition[] {
     const { node, address } = this.parts;
     if (this.faults.lost.includes(node))
       return [
-        `it has lost the clients' network, and takes no virtual IP. Next: check the link of ${address}`,
+        condition(
+          "CLIENT_NETWORK_LOST",
+          "it has lost the clients' network, and takes no virtual IP",
+          "",
+          `check the link of ${address}`,
+        ),
       ];
-    return this.faults.cutOffFrom.map((peer) => `its link to ${peer} in the clients' network is broken`);
+    return this.faults.cutOffFrom.map((peer) =>
+      condition("CLIENT_LINK_BROKEN", `its link to ${peer} in the clients' network is broken`, ofNode(peer)),
+    );
   }
 
   private suspect(faults: ClientNetworkFaults): void {

@@ -9,6 +9,7 @@ import { AddressHolder, type HolderParts } from "./holder.js";
 import type { AddressHost } from "./host.js";
 import { AddressPlanner } from "./planner.js";
 import type { Standing } from "./priority.js";
+import { CLUSTER, type Condition, condition } from "../../wire/conditions.js";
 
 /** For what has no event, such as the start of a fence or a new leader. */
 const LOOK_MS = 250;
@@ -125,15 +126,41 @@ export class VirtualIps {
     const virtualIps = this.states();
     const [first] = virtualIps;
     if (first === undefined) return state;
-    const warnings = [...(state.warnings ?? []), ...(this.clients?.warnings() ?? [])];
+    return { ...state, virtualIps, virtualIp: first.address, holdsVirtualIp: first.held };
+  }
+
+  conditions(): Condition[] {
+    const virtualIps = this.states();
+    if (virtualIps.length === 0) return [];
+    const found = this.clients?.conditions() ?? [];
     for (const { address, held, planned } of virtualIps)
-      if (held && planned !== "" && planned !== state.name && !this.holder?.isHandingOver(address))
-        warnings.push(
-          `it holds the virtual IP ${address}, which is planned for ${planned}. Next: systemctl status keepalived, on ${planned}`,
+      if (
+        held &&
+        planned !== "" &&
+        planned !== this.parts.config.name &&
+        !this.holder?.isHandingOver(address)
+      )
+        found.push(
+          condition(
+            "VIRTUAL_IP_MISPLACED",
+            `it holds the virtual IP ${address}, which is planned for ${planned}`,
+            `address/${address}`,
+            `systemctl status keepalived, on ${planned}`,
+          ),
         );
-    if (this.holder?.problem) warnings.push(`its virtual IPs cannot follow the plan: ${this.holder.problem}`);
+    if (this.holder?.problem)
+      found.push(
+        condition("VIRTUAL_IP_MISPLACED", `its virtual IPs cannot follow the plan: ${this.holder.problem}`),
+      );
     if (this.planner.hasLastingImbalance)
-      warnings.push("the virtual IPs are spread unevenly. Next: holdfast addresses balance");
-    return { ...state, warnings, virtualIps, virtualIp: first.address, holdsVirtualIp: first.held };
+      found.push(
+        condition(
+          "VIRTUAL_IPS_UNBALANCED",
+          "the virtual IPs are spread unevenly",
+          CLUSTER,
+          "holdfast addresses balance",
+        ),
+      );
+    return found;
   }
 }

@@ -1,6 +1,7 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { ASK_AGAIN, SESSION_GONE } from "../caller.js";
 import type { Place } from "./places.js";
+import { isInUse } from "../../wire/stored-texts.js";
 
 /** What a lock was taken on. */
 export interface LockRoot {
@@ -81,9 +82,7 @@ const STATUS = new Map<ErrorCode, number>([
 
 /** What a rejection of the file node is in HTTP. */
 export function statusOf(error: HoldfastError): number {
-  // The rules tell a file that is in use from one that may not be touched by their words alone.
-  if (error.code === ErrorCode.ACCESS_DENIED)
-    return / (is open|are open|is marked for deletion)$/.test(error.message) ? 423 : 403;
+  if (error.code === ErrorCode.ACCESS_DENIED) return isInUse(error) ? 423 : 403;
   if (error.extras.errno === "EFBIG") return 413;
   return NOTHING_THERE.has(error.code) ? 404 : (STATUS.get(error.code) ?? 500);
 }

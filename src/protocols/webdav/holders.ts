@@ -7,6 +7,7 @@ import { DavError, statusOf } from "./errors.js";
 import type { Exchange } from "./exchange.js";
 import { type Lock, Locked, rootOf } from "./locks.js";
 import { isBelow, parentOf, type Place, samePlace } from "./places.js";
+import { handleInTheWay, hasOpenFilesBelow } from "../../wire/stored-texts.js";
 
 /** Of the locks or handles in a request's way, so many are looked at for its error. */
 const NAMED_MAX = 64;
@@ -49,17 +50,14 @@ export async function withHolder(exchange: Exchange, thrown: unknown): Promise<u
 }
 
 /** The rules name a handle that is in the way by its id, or say that files below a directory are open. */
-function handlesBehind(
-  { places, server: { view } }: Exchange,
-  { code, message }: HoldfastError,
-): v1.IHandleRecord[] {
+function handlesBehind({ places, server: { view } }: Exchange, error: HoldfastError): v1.IHandleRecord[] {
   const below = ({ share, path }: Place) => [...view.handlesBelow(share, path)];
-  if (code === ErrorCode.ACCESS_DENIED)
+  if (error.code === ErrorCode.ACCESS_DENIED)
     return places
-      .filter(({ share, path }) => message.startsWith(`${share}:${path}: `))
+      .filter(({ share, path }) => hasOpenFilesBelow(error, share, path))
       .flatMap(below)
       .filter(({ state }) => state === v1.HandleState.HANDLE_OPEN);
-  const id = /\(handle (\w+)\)$/.exec(message)?.[1];
+  const id = handleInTheWay(error);
   if (id === undefined) return [];
   return places
     .flatMap((place) => [...view.handlesAt(place.share, place.path), ...below(place)])

@@ -1,7 +1,7 @@
 import type { Timer } from "../../runtime/api.js";
 import { SharedRuns } from "../../runtime/shared-runs.js";
 import { within } from "../../runtime/wait.js";
-import { type Condition, lineOf, shareCondition } from "../../wire/conditions.js";
+import { type Condition, shareCondition } from "../../wire/conditions.js";
 import { HoldfastError } from "../../wire/errors.js";
 import type { Vfs, VfsSpace } from "../api.js";
 import { type GateNode, shareGate } from "../share-gate.js";
@@ -177,16 +177,6 @@ export class ShareMonitor implements GroupMember, Probed {
       found.push(shareCondition("STORAGE_NOT_SHARED", share, text));
     }
     return probe.openRoot === null ? found : [...found, probe.openRoot];
-  }
-
-  get doubts(): string[] {
-    return this.conditions()
-      .filter(({ severity }) => severity === "error")
-      .map(lineOf);
-  }
-
-  get warning(): string | null {
-    return this.probe.openRoot && lineOf(this.probe.openRoot);
   }
 
   private get isStopped(): boolean {

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { Scene } from "./scene.js";
+import { condition } from "../../../src/wire/conditions.js";
 
 async function gives(scene: Scene, name: string, expected: string): Promise<void> {
   assert.equal(await scene.explain("node", name), expected.trim());
@@ -212,7 +213,7 @@ Next: no action needed; to move it: holdfast leader move
   });
 
   it("whose disk is full: what is refused, and the way out", async () => {
-    const problems = ["the disk is nearly full"];
+    const problems = [condition("DATA_DISK_FULL", "the disk is nearly full")];
     const text = await group().explain("leader", "", { problems });
     assert.match(
       text,

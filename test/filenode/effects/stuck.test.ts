@@ -3,6 +3,7 @@ import { stuckEffects } from "../../../src/filenode/effects/runs.js";
 import { STUCK_MS } from "../../../src/filenode/effects/table.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import { quiet, TestClient, World } from "../world.js";
+import { linesOf } from "../../conditions.js";
 
 const stale = Object.assign(new Error("ESTALE"), { code: "ESTALE" });
 
@@ -37,15 +38,15 @@ describe("an operation on a mount that fails", () => {
         { request: client.requestId() },
       );
       await pass(STUCK_MS);
-      assert.deepEqual(stuckEffects(node.core), { problems: [], warnings: [] });
+      assert.deepEqual(stuckEffects(node.core), []);
       await pass(1_000);
       assert.match(
-        stuckEffects(node.core).problems.join(),
+        linesOf(stuckEffects(node.core), "error").join(),
         /^share demo: .* "d" stays pending .*the mount has failed$/,
       );
       fails = false;
       await pass(1_000);
-      assert.deepEqual(stuckEffects(node.core), { problems: [], warnings: [] });
+      assert.deepEqual(stuckEffects(node.core), []);
       assert.equal((await vfs.stat("d"))?.directory, true);
     });
 });

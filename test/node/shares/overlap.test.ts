@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { catalogOf } from "../../../src/node/shares/share-catalog.js";
 import { overlapOf, type Placed } from "../../../src/node/shares/overlap.js";
 import { pathInFileSystem } from "../../../src/vfs/shares/mounts.js";
+import { linesOf } from "../../conditions.js";
 
 describe("the overlap of two shares", () => {
   const at = (path: string, snapshots?: string): Placed => ({ name: "x", path, snapshots });
@@ -58,12 +59,12 @@ describe("a share that an earlier release has added", () => {
         shareRoots: ["/tank/shares"],
       });
     for (const snapshots of ["/etc", "./*/../../.."]) {
-      const { shares, warnings } = catalog(snapshots);
+      const { shares, conditions } = catalog(snapshots);
       assert.deepEqual(
         shares.map((share) => [share.name, share.snapshots]),
         [["a", undefined]],
       );
-      assert.match(warnings.join(), /^share a has no previous versions here/);
+      assert.match(linesOf(conditions, "warning").join(), /^share a has no previous versions here/);
     }
     for (const snapshots of ["../past", "/tank/.zfs/snapshot/*/shares/a"])
       assert.equal(catalog(snapshots).shares[0]?.snapshots, snapshots);

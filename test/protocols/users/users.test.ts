@@ -4,8 +4,6 @@ import { chmodSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync }
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { openToAnybody, usersDiffer } from "../../../src/cli/commands/status.js";
-import type { StatusRow } from "../../../src/admin/status.js";
 import { demoPassword } from "../../../src/cli/demo-user.js";
 import { AuthenticationError } from "../../../src/auth/mechanism.js";
 import { GuessGuard } from "../../../src/auth/users/guess-guard.js";
@@ -108,21 +106,6 @@ describe("people with passwords", () => {
     writeFileSync(file, withToken("demo:*:*\n", "demo", { label: "x", digest: tokenDigest("") }));
     assert.equal(await demoPassword(directory), null);
   });
-
-  it("are told to differ between nodes", () => {
-    const rows = [
-      { node: "n1", roles: ["file-node"], error: null, usersDigest: "aa" },
-      { node: "n2", roles: ["file-node"], error: null, usersDigest: "bb" },
-      { node: "n3", roles: ["file-node"], error: "gone", usersDigest: "" },
-    ] as Partial<StatusRow>[] as StatusRow[];
-    assert.match(usersDiffer(rows) ?? "", /n1: aa; n2: bb/);
-    assert.equal(usersDiffer(rows.slice(1)), null);
-    const judges = ["", "cc"].map((rightsDigest, i) => ({ ...rows[0], node: `n${i}`, rightsDigest }));
-    assert.match(
-      usersDiffer(judges as StatusRow[]) ?? "",
-      /users and writers of shares differ.*n0: none; n1: cc/,
-    );
-  });
 });
 
 describe("guessing passwords", () => {
@@ -165,22 +148,5 @@ describe("guessing passwords", () => {
       time.advance(1_000);
     }
     assert.equal((await Promise.all(waiting)).length, 64);
-  });
-});
-
-describe("the status of a cluster with users", () => {
-  it("warns where a node has no TLS", () => {
-    const warning = (...rows: object[]) =>
-      openToAnybody(
-        rows.map((row, i) => ({
-          node: `n${i + 1}`,
-          error: null,
-          certificateDaysLeft: null,
-          ...row,
-        })) as never,
-      );
-    assert.match(warning({ hasUsers: true }, {}) ?? "", /any client that reaches n1, n2 can administer/);
-    assert.equal(warning({}, {}), null);
-    assert.equal(warning({ hasUsers: true, certificateDaysLeft: 9 }, { error: "gone" }), null);
   });
 });

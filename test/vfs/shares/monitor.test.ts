@@ -12,8 +12,12 @@ import { realClock, realRandom, realScheduler } from "../../../src/runtime/index
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import { until } from "../../until.js";
 import { TestTime } from "../../filenode/world.js";
+import { linesOf } from "../../conditions.js";
 
-describe("the keeper of a share", () => {
+const doubts = (monitor: ShareMonitor) => linesOf(monitor.conditions(), "error");
+const warnings = (monitor: ShareMonitor) => linesOf(monitor.conditions(), "warning");
+
+describe("the monitor of a share", () => {
   let base = "";
   let path = "";
   const monitors: ShareMonitor[] = [];
@@ -91,14 +95,14 @@ describe("the keeper of a share", () => {
     await mkdir(path);
     await chmod(path, 0o750);
     const [monitor, plain] = [await keep("with-acls"), await keep("n2")];
-    await until("it warns", 20_000, () => monitor.warning !== null && plain.unserved === "");
+    await until("it warns", 20_000, () => warnings(monitor).length > 0 && plain.unserved === "");
     assert.match(
-      monitor.warning ?? "",
+      warnings(monitor).join(),
       /^share demo has ACLs, but its directory has mode 750: .* chmod 700 /,
     );
-    assert.deepEqual([monitor.unserved, monitor.doubts, plain.warning], ["", [], null]);
+    assert.deepEqual([monitor.unserved, doubts(monitor), warnings(plain)], ["", [], []]);
     await chmod(path, 0o700);
-    await until("it warns no more", 20_000, () => monitor.warning === null);
+    await until("it warns no more", 20_000, () => warnings(monitor).length === 0);
   });
 
   it("does not take the bare mount point for the share, and goes on once it is mounted again", async () => {
@@ -139,11 +143,14 @@ describe("the keeper of a share", () => {
     await mkdir(path);
     serving = ["n1", "n2"];
     const monitor = await keep("n1");
-    assert.deepEqual(monitor.doubts, []);
+    assert.deepEqual(doubts(monitor), []);
     lateMs = 10_000;
-    assert.match(monitor.doubts.join(), /n2 has it, too, and is not seen in .*share: is it the same storage/);
+    assert.match(
+      doubts(monitor).join(),
+      /n2 has it, too, and is not seen in .*share: is it the same storage/,
+    );
     await keep("n2");
-    await until("they have met", 20_000, () => monitor.doubts.length === 0);
+    await until("they have met", 20_000, () => doubts(monitor).length === 0);
   });
 
   it("keeps what it has while the cluster has no identities", async () => {
@@ -167,7 +174,7 @@ describe("the keeper of a share", () => {
     assert.equal(n2.unserved, "");
     serving = ["n1", "n2"];
     await until("the first by name goes on", 20_000, () => n1.unserved === "");
-    assert.match(n1.doubts.join(), /one node at a time serves it/);
+    assert.match(doubts(n1).join(), /one node at a time serves it/);
     assert.match(n2.unserved, /left to n1/);
     serving = [];
     assert.equal(n2.unserved, "");
@@ -179,7 +186,7 @@ describe("the keeper of a share", () => {
     serving = ["n1", "n2"];
     const monitor = await keep("n2", { point: path, type: "nfs4", source: "nas:/x", options: ["rw"] });
     assert.equal(monitor.unserved, "");
-    assert.match(monitor.doubts.join(), /mount it with noac,lookupcache=none$/);
+    assert.match(doubts(monitor).join(), /mount it with noac,lookupcache=none$/);
   });
 
   it("doubts a mount that caches only where other nodes use the share", async () => {
@@ -187,10 +194,10 @@ describe("the keeper of a share", () => {
     const mount = { point: path, type: "nfs4", source: "nas:/x", options: ["rw"] };
     const monitor = await keep("n1", mount);
     assert.equal(monitor.unserved, "");
-    assert.deepEqual(monitor.doubts, []);
+    assert.deepEqual(doubts(monitor), []);
     const other = await keep("n2");
-    await until("they know of each other", 20_000, () => monitor.doubts.length > 0);
-    assert.match(monitor.doubts.join(), /mount it with noac,lookupcache=none$/);
-    assert.deepEqual(other.doubts, []);
+    await until("they know of each other", 20_000, () => doubts(monitor).length > 0);
+    assert.match(doubts(monitor).join(), /mount it with noac,lookupcache=none$/);
+    assert.deepEqual(doubts(other), []);
   });
 });

@@ -235,10 +235,10 @@ const SMB_COM_NEGOTIATE = 0x72;
 const SMB1_DIALECTS_AT = 35;
 
 /** The body of the SMB2 response to an SMB 1 negotiate (MS-SMB2 3.3.5.3); null: there is no common dialect. */
-export function multiProtocolNegotiate(connection: Connection, message: Buffer): Buffer | null {
-  if (message[4] !== SMB_COM_NEGOTIATE) throw new MalformedMessage("an SMB 1 request that is no negotiate");
+export function multiProtocolNegotiate(connection: Connection, request: Buffer): Buffer | null {
+  if (request[4] !== SMB_COM_NEGOTIATE) throw new MalformedMessage("an SMB 1 request that is no negotiate");
   const { server } = connection;
-  const offers = (name: string) => message.includes(`\x02${name}\0`, SMB1_DIALECTS_AT, "latin1");
+  const offers = (name: string) => request.includes(`\x02${name}\0`, SMB1_DIALECTS_AT, "latin1");
   if (offers("SMB 2.???"))
     return response(connection, Dialect.WILDCARD, capabilitiesOf(server, Dialect.WILDCARD), []);
   if (offers("SMB 2.002") && minDialectOf(server) === Dialect.SMB_2_0_2)
