@@ -205,7 +205,7 @@ function openToAnybody(rows: readonly StatusRow[]): Condition[] {
   const open = rows.filter((row) => row.error === null && row.certificateDaysLeft === null);
   if (open.length === 0 || !rows.some((row) => row.hasUsers)) return [];
   const nodes = open.map((row) => row.node).join(", ");
-  const text = `gRPC is unauthenticated: any client that reaches ${nodes} can administer the cluster and use the shares without \`users\``;
+  const text = `gRPC is unauthenticated: any client that reaches ${nodes} can administer the cluster and use every file of every share`;
   return [condition("GRPC_UNAUTHENTICATED", text, CLUSTER)];
 }
 

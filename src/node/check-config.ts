@@ -13,7 +13,7 @@ import { Certificates } from "./certificates.js";
 import { changedSettings } from "./changed-settings.js";
 import { type ConfigSources, loadConfig, type NodeConfig } from "./config.js";
 import { dataDirectoryProblem, storeProblem } from "./data-directory.js";
-import { AccountCheck, ANONYMOUS } from "./principals.js";
+import { AccountCheck } from "./principals.js";
 import { definitionsFile } from "./shares/definitions-copy.js";
 import { idleShareSettings, reloadedShares, unappliedShareSettings } from "./shares/unapplied.js";
 import { hostIdsWarnings } from "./host-ids.js";
@@ -173,13 +173,13 @@ function readFiles({ dav, users }: NodeConfig): ReadUsers | null {
   }
 }
 
-/** Passwords guard SMB, WebDAV and the console. Only `tls` guards gRPC. */
+/** Passwords guard SMB, WebDAV and the console. Only `tls` guards gRPC, where an operator reaches every file. */
 function openToAnybody({ users, smb, dav, console, tls, shares, listen }: NodeConfig): string[] {
-  if ((users ?? smb ?? dav ?? console) === undefined || tls !== undefined) return [];
-  const open = shares.filter((share) => share.users?.includes(ANONYMOUS) ?? true).map(({ name }) => name);
-  const files =
-    open.length === 0 ? "" : ` and use ${open.length === 1 ? "share" : "shares"} ${open.join(", ")}`;
-  return [
-    `gRPC is unauthenticated: any client that reaches ${listen.grpc} can administer the cluster${files}. Set tls`,
-  ];
+  const can = `can administer the cluster${shares.length === 0 ? "" : " and use every file of every share"}`;
+  if (tls !== undefined)
+    return tls.operators === undefined
+      ? [`every certificate of the CA is an operator's, and ${can}. Set tls.operators`]
+      : [];
+  if ((users ?? smb ?? dav ?? console) === undefined) return [];
+  return [`gRPC is unauthenticated: any client that reaches ${listen.grpc} ${can}. Set tls`];
 }

@@ -25,6 +25,7 @@ import { davLabels } from "./dav.js";
 import { type NodeFence, nodeFence } from "./node-fence.js";
 import type { WatchdogClient } from "./watchdog.js";
 import type { GrpcServer } from "../rpc/server/server.js";
+import { LinkWatch } from "./shares/link-watch.js";
 import { monitorFactory, startShares } from "./shares/open-shares.js";
 import { protocolsOf } from "./protocols.js";
 import { Revocation } from "./revocation.js";
@@ -226,6 +227,11 @@ async function startFileNode(parts: FileNodeParts, grpc: GrpcServer, role: Coord
   if (fence !== null) fence.lease = lease;
   const shares = new Map<string, Vfs>();
   const snapshots = new SnapshotWatch(runtime.clock);
+  const links = new LinkWatch(
+    runtime,
+    (uid) => parts.rights.accounts.idsOf(uid),
+    () => stopped,
+  );
   const guard = new ProtectionGuard(parts.rights, runtime);
   const served: ServedShares = new ServedShares({
     node: config.name,
@@ -241,6 +247,7 @@ async function startFileNode(parts: FileNodeParts, grpc: GrpcServer, role: Coord
       protectionDoubt: (share) => guard.check(share),
       located(share) {
         snapshots.begin(share);
+        links.begin(share);
         return parts.rights.locate(share);
       },
     }),
@@ -344,6 +351,7 @@ async function startFileNode(parts: FileNodeParts, grpc: GrpcServer, role: Coord
       ...(areSettingsCommitted ? settingDoubts(atStart) : []),
       ...stuckEffects(fileNode.core),
       ...snapshots.conditions(config.shares),
+      ...links.conditions(config.shares),
       ...spaceWarnings(served.all),
     ],
     shareStates: () => shareStates(served.all, lease.conditions()),

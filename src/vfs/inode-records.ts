@@ -8,17 +8,24 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { withoutBirth } from "../wire/file-ids.js";
 import type { PosixLabels, Vfs } from "./api.js";
 import { makeSymlink, readLink } from "./directory.js";
-import { ABSENT, ensureEffectsDirectory, removeIfThere, unless } from "./names.js";
+import { ABSENT, ensureEffectsDirectory, removeIfThere, statIfThere, unless } from "./names.js";
 import { EFFECTS_DIRECTORY } from "./paths.js";
 import { toVfsStat } from "./posix-stat.js";
 
 export const OWNERS = `${EFFECTS_DIRECTORY}/owners`;
 /** This file exists once a walk has given an owner record to every file that has an inode record. */
 export const MIGRATED = `${EFFECTS_DIRECTORY}/owners-migrated`;
+/** This file exists once a node has found that it follows every link that has an inode record. */
+export const LINKS_CHECKED = `${EFFECTS_DIRECTORY}/links-checked`;
 const RECORD = /^([^:]+):([0-7]{1,4}):(\d{1,10}):(\d{1,10})$/;
 
 function recordOf(fileId: string): string {
   return `${OWNERS}/${fileId.slice(0, fileId.indexOf("-"))}`;
+}
+
+export async function hasInodeRecords(vfs: Vfs): Promise<boolean> {
+  if ((await statIfThere(vfs, OWNERS)) === null) return false;
+  return (await vfs.list(OWNERS, "", 1, { posix: true })).names.length > 0;
 }
 
 /** Empty: the file has no record. One with another birth time was left by an earlier file with that inode number. */

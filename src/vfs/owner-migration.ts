@@ -4,8 +4,8 @@
  */
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { Vfs, VfsStat } from "./api.js";
-import { MIGRATED, OWNERS, readInodeRecord } from "./inode-records.js";
-import { ABSENT, statIfThere, unless } from "./names.js";
+import { hasInodeRecords, MIGRATED, readInodeRecord } from "./inode-records.js";
+import { ABSENT, unless } from "./names.js";
 import { ownerRecordOf } from "./owner-records.js";
 import { isSpecial } from "./special-files.js";
 
@@ -13,8 +13,7 @@ const POSIX = { posix: true } as const;
 
 /** Resolves with the number of names that have got a record. A share without inode records is not walked. */
 export async function migrateOwners(vfs: Vfs, isStopped: () => boolean): Promise<number> {
-  if ((await statIfThere(vfs, OWNERS)) === null || (await vfs.stat(MIGRATED)) !== null) return 0;
-  if ((await vfs.list(OWNERS, "", 1, POSIX)).names.length === 0) return 0;
+  if (!(await hasInodeRecords(vfs)) || (await vfs.stat(MIGRATED)) !== null) return 0;
   /** By file id: a record of each file that has several names. */
   const linked = new Map<string, string>();
   let migrated = 0;

@@ -91,6 +91,7 @@ export const CONDITIONS = {
   SHARE_OVERLAPS: row("warning", "A share is not served, because its directory overlaps that of another share.", "remove one of the two, or set acceptOverlap"),
   SHARE_ROOT_OPEN: row("warning", "Local users of a host can enter a share's directory, past its modes or ACLs.", "chmod 700 the directory"),
   SNAPSHOTS_UNUSABLE: row("warning", "A share's setting snapshots shows clients no previous versions, or not all.", "correct the setting"),
+  LINKS_NOT_FOLLOWED: row("warning", "Symbolic links from before an upgrade or an import are closed to SMB, WebDAV and gRPC, because their owners may not read their targets.", "holdfast files chown root LINK"),
   EXPORT_DOUBTFUL: row("warning", "An NFS export or a network of a share admits no client, or others than it seems to.", "correct it with holdfast shares set, or in the configuration file"),
 
   // Fences.

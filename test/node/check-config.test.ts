@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { Authority } from "../../src/cli/certs/authority.js";
 import { checkedConfig } from "../../src/node/check-config.js";
 import { NODE_EXIT } from "../../src/runtime/exit-codes.js";
 
@@ -56,14 +57,28 @@ describe("holdfast node --check", () => {
       "share plans: user:scanner does not mean the user scanner: write user:Devices",
       "share plans: backup can only be the name of a certificate, and tls is not set",
       "console.operators: ben is not in the users file",
-      `${OPEN}. Set tls`,
+      `${OPEN} and use every file of every share. Set tls`,
     ]);
   });
 
   it("warns where users have passwords and gRPC has none", () => {
     const shares = [{ name: "plans", path: "." }];
     assert.deepEqual(warnings({ shares }), []);
-    assert.deepEqual(warnings({ shares, users: "users" }), [`${OPEN} and use share plans. Set tls`]);
+    assert.deepEqual(warnings({ shares, users: "users" }), [
+      `${OPEN} and use every file of every share. Set tls`,
+    ]);
+  });
+
+  it("warns if every certificate is an operator's", () => {
+    const authority = new Authority(join(directory, "certs"));
+    authority.create(90);
+    authority.issue("n1", ["127.0.0.1"], 90);
+    const tls = { ca: "certs/ca.crt", cert: "certs/n1.crt", key: "certs/n1.key" };
+    assert.match(
+      warnings({ tls }).join(),
+      /^every certificate of the CA is an operator's.*Set tls.operators$/,
+    );
+    assert.deepEqual(warnings({ tls: { ...tls, operators: ["admin"] } }), []);
   });
 
   it("warns of a store and an audit log that a start could not open, and makes neither", () => {

@@ -1,7 +1,7 @@
 /** Walks a tree for `import files --modes`: once to report, and once to change it. */
 import { lchownSync, lstatSync, mkdirSync, statSync } from "node:fs";
 import { EFFECTS_DIRECTORY } from "../../vfs/paths.js";
-import { MIGRATED, OWNERS } from "../../vfs/inode-records.js";
+import { LINKS_CHECKED, MIGRATED, OWNERS } from "../../vfs/inode-records.js";
 import { removeIfThere } from "../../vfs/names.js";
 import { markTree, unmarkTree } from "../../vfs/shares/protection.js";
 import { toVfsStat } from "../../vfs/posix-stat.js";
@@ -109,7 +109,7 @@ export class ModeTree {
       await markTree(root, "modes", { name: "import", owner: node });
     });
     // The nodes are to look for inode records again.
-    await removeIfThere(vfs, MIGRATED);
+    for (const done of [MIGRATED, LINKS_CHECKED]) await removeIfThere(vfs, done);
     if (reverse) await unmarkTree(root, "modes");
   }
 
