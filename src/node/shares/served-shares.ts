@@ -1,6 +1,7 @@
 import type { LeaseKeeper } from "../../filenode/lease/lease-keeper.js";
 import type { Replica } from "../../replica/api.js";
 import type { Runtime, Timer } from "../../runtime/api.js";
+import { every } from "../../runtime/wait.js";
 import type { Vfs } from "../../vfs/api.js";
 import type { ShareMonitor } from "../../vfs/shares/monitor.js";
 import { v1 } from "../../wire/index.js";
@@ -29,23 +30,38 @@ interface Entry {
   readonly path: string;
   /**
    * - new: not served until its storage has been found fit, so that a bad share cannot stop the others.
-   * - served: the node holds its lease only while it can serve this share.
+   * - served: the node holds its lease only while this share's storage responds, and while the share is not being checked.
+   * - suspended: its check has rejected it, and the node serves the others, unless another node would serve more.
    * - leaving: closed to clients, and kept until its handles and operations have ended.
    */
-  stage: "new" | "served" | "leaving";
+  stage: "new" | "served" | "suspended" | "leaving";
 }
 
 const SETTLE_MS = 200;
+const REVIEW_MS = 1_000;
+/** The time in which the other nodes check a share that this one has suspended, and say so if they lack it too. */
+const COMPARE_MS = 3_000;
 
-/** The shares that a node serves. They follow `wanted` while it runs. */
+/**
+ * The shares that a node serves. They follow `wanted` while it runs.
+ *
+ * The nodes compare their shares by their records in the log. A node that lacks a share gives up its lease, and so its clients,
+ * only if it has no share left, or another node serves all that it does and that one too. So the best nodes always go on.
+ */
 export class ServedShares {
   private readonly entries = new Map<string, Entry>();
   private phase: "starting" | "running" | "stopped" = "starting";
   private timer: Timer | null = null;
   private isPublishing = false;
+  /** Since when another node serves more; null if none does. */
+  private surpassedMs: number | null = null;
+  /** The shares of this node that another one lacked at the latest review. */
+  private lackedElsewhere = new Set<ShareMonitor>();
+  private readonly endReviews: () => void;
 
   constructor(private readonly parts: ServedSharesParts) {
     this.follow();
+    this.endReviews = every(parts.runtime.scheduler, REVIEW_MS, () => this.review());
   }
 
   /** For the node's record. */
@@ -55,21 +71,33 @@ export class ServedShares {
 
   /** The monitors of all shares that are in force. */
   get all(): ShareMonitor[] {
-    return [...this.monitors("served"), ...this.monitors("new")];
+    return [...this.monitors("served"), ...this.monitors("suspended"), ...this.monitors("new")];
   }
 
   /** The first share that the node must serve and cannot, which keeps it from serving any. */
   get blocking(): ShareMonitor | undefined {
-    for (const { monitor, stage } of this.entries.values())
-      if (stage === "served" && monitor.unserved !== "") return monitor;
+    const { surpassedMs } = this;
+    // A share that is rejected is about to be suspended. Only the first registration waits for that, and for the comparison.
+    const goesOn = this.parts.lease.incarnation > 0 && this.hasShareLeft;
+    const isSurpassed =
+      surpassedMs !== null && this.parts.runtime.clock.monotonicMs() - surpassedMs > COMPARE_MS;
+    for (const { monitor, stage } of this.entries.values()) {
+      if (stage === "suspended" && isSurpassed && monitor.unserved !== "") return monitor;
+      if (stage === "served" && monitor.unserved !== "" && !(monitor.isRejected && goesOn)) return monitor;
+    }
     return undefined;
   }
 
   conditions(): Condition[] {
-    const ofNew = this.monitors("new").flatMap(({ share, checking, unserved }) =>
+    const { blocking } = this;
+    const absent = [
+      ...this.monitors("suspended").filter((each) => each !== blocking),
+      ...this.monitors("new"),
+    ];
+    const ofUnserved = absent.flatMap(({ share, checking, unserved }) =>
       conditionIf(checking ? "SHARE_CHECKING" : "SHARE_NOT_SERVED", unserved, ofShare(share)),
     );
-    return [...ofNew, ...this.all.flatMap((monitor) => monitor.conditions())];
+    return [...ofUnserved, ...this.all.flatMap((monitor) => monitor.conditions())];
   }
 
   async untilActive(share: string): Promise<void> {
@@ -85,6 +113,7 @@ export class ServedShares {
 
   stop(): void {
     this.phase = "stopped";
+    this.endReviews();
     this.timer?.cancel();
     for (const { monitor } of this.entries.values()) monitor.stop();
   }
@@ -105,9 +134,66 @@ export class ServedShares {
     for (const share of wanted) if (!this.entries.has(share.name)) this.add(share);
     for (const entry of this.entries.values())
       if (entry.stage === "new" && this.isDue(entry)) this.serve(entry);
+    this.suspendAndResume();
+    this.compare();
     const isSettled = this.publish() && this.names.length === this.entries.size;
     this.timer?.cancel();
     this.timer = isSettled ? null : this.parts.runtime.scheduler.after(SETTLE_MS, () => this.follow());
+  }
+
+  private get hasShareLeft(): boolean {
+    for (const { monitor, stage } of this.entries.values())
+      if (stage === "served" && !monitor.isRejected) return true;
+    return false;
+  }
+
+  /** What each other file node that is up serves. */
+  private get sharesOfOthers(): Set<string>[] {
+    const { node, replica } = this.parts;
+    return [...replica.state.nodes()]
+      .filter(
+        ({ name, status, shares }) => name !== node && status === v1.NodeStatus.NODE_UP && shares.length > 0,
+      )
+      .map(({ shares }) => new Set(shares));
+  }
+
+  /** A share that another node has lost may be gone here too. If it is idle, nothing else would notice that in time. */
+  private review(): void {
+    const served = this.monitors("served");
+    if (this.phase !== "running" || served.length < 2) return;
+    const others = this.sharesOfOthers;
+    const lacked = served.filter(({ share }) => others.some((shares) => !shares.has(share)));
+    const followIfRejected = (monitors: ShareMonitor[]) => {
+      if (monitors.some(({ isRejected }) => isRejected) && this.hasShareLeft) this.follow();
+    };
+    for (const monitor of lacked)
+      if (!this.lackedElsewhere.has(monitor)) void monitor.recheck().then(() => followIfRejected([monitor]));
+    this.lackedElsewhere = new Set(lacked);
+    followIfRejected(served);
+  }
+
+  /** The last share is not suspended: a record without shares stands for all of them. */
+  private suspendAndResume(): void {
+    for (const entry of this.entries.values())
+      if (entry.stage === "suspended" && entry.monitor.unserved === "") this.resume(entry);
+    const { hasShareLeft } = this;
+    for (const entry of this.entries.values())
+      if (entry.stage === "served" && entry.monitor.isRejected && hasShareLeft) this.suspend(entry);
+    // The others may have been removed.
+    if (this.names.length === 0)
+      for (const entry of this.entries.values()) if (entry.stage === "suspended") this.resume(entry);
+  }
+
+  /** A node that is not up has no clients to keep, so it does not wait for the others' checks. */
+  private compare(): void {
+    const { node, replica, runtime, lease } = this.parts;
+    const [own, suspended] = [this.names, this.monitors("suspended")];
+    const servesMore = (shares: Set<string>) =>
+      suspended.some(({ share }) => shares.has(share)) && own.every((share) => shares.has(share));
+    const isUp = lease.incarnation > 0 && replica.state.node(node)?.status === v1.NodeStatus.NODE_UP;
+    if (suspended.length === 0 || !this.sharesOfOthers.some(servesMore)) this.surpassedMs = null;
+    else if (isUp) this.surpassedMs ??= runtime.clock.monotonicMs();
+    else this.surpassedMs = -Infinity;
   }
 
   private monitors(wanted: Entry["stage"]): ShareMonitor[] {
@@ -133,10 +219,22 @@ export class ServedShares {
   private serve(entry: Entry): void {
     const { lease, forClients } = this.parts;
     const { monitor } = entry;
-    entry.stage = "served";
     monitor.onRemount = () => lease.remounted();
-    lease.addShare(monitor.share, monitor.forProbes, () => monitor.isIdle);
+    this.resume(entry);
     forClients.set(monitor.share, this.parts.vfsOf(monitor));
+  }
+
+  private suspend(entry: Entry): void {
+    entry.stage = "suspended";
+    entry.monitor.suspend(true);
+    this.parts.lease.dropShare(entry.monitor.share);
+  }
+
+  private resume(entry: Entry): void {
+    const { monitor } = entry;
+    entry.stage = "served";
+    monitor.suspend(false);
+    this.parts.lease.addShare(monitor.share, monitor.forProbes, () => monitor.isIdle);
   }
 
   private close(entry: Entry): void {

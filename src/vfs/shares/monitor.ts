@@ -2,7 +2,7 @@ import type { Timer } from "../../runtime/api.js";
 import { SharedRuns } from "../../runtime/shared-runs.js";
 import { within } from "../../runtime/wait.js";
 import { type Condition, shareCondition } from "../../wire/conditions.js";
-import { HoldfastError } from "../../wire/errors.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { Vfs, VfsSpace } from "../api.js";
 import { type GateNode, shareGate } from "../share-gate.js";
 import { Admission } from "./admission.js";
@@ -52,6 +52,7 @@ export class ShareMonitor implements GroupMember, Probed {
   private readonly checks = new SharedRuns();
   private checkedMs = -Infinity;
   private isServed = false;
+  private isSuspended = false;
   private isReopening = false;
   private timer: Timer | null = null;
   /** What the log was last told to be wrong. */
@@ -92,7 +93,7 @@ export class ShareMonitor implements GroupMember, Probed {
 
   /** Only a share that is served has a canary. A full one takes no probe. `check host` looks for the probes in the shares of the file. */
   get rank(): number {
-    if (!this.isServed) return 0;
+    if (!this.isServed || this.isSuspended) return 0;
     return freePart(this.space) === 0 ? 1 : this.env.isInFile ? 3 : 2;
   }
 
@@ -132,13 +133,26 @@ export class ShareMonitor implements GroupMember, Probed {
     });
   }
 
+  /** Checks the share now, also if it is idle. */
+  async recheck(): Promise<void> {
+    await this.runCheck();
+    if (!this.mayRest) this.takeTurn();
+  }
+
+  /** While the node goes on without this share, calls to it are rejected, and another share represents its mount. */
+  suspend(isSuspended: boolean): void {
+    this.isSuspended = isSuspended;
+    if (this.check.mount !== null) this.group.add(this);
+  }
+
   /** The share as clients' calls reach it. */
   forClients(lease: GateNode["lease"], changes?: GateNode["changes"]): Vfs {
     const { node: name, budget } = this.env;
     const { root, mount } = this.check;
     this.isServed = true;
     if (mount !== null) this.group.add(this);
-    const { admit } = this.admission;
+    // A share that is removed meanwhile has to end its operations in flight.
+    const admit = () => (this.isSuspended && !this.isStopped ? this.rejectCall() : this.admission.admit());
     const gate = shareGate(root, { budget, group: () => this.device }, { name, lease, changes, admit });
     return { ...gate, nodeDirectory: () => this.probe.nodeDirectory };
   }
@@ -146,6 +160,11 @@ export class ShareMonitor implements GroupMember, Probed {
   /** The first check of the share on this mount is in progress, and not overdue. */
   get checking(): boolean {
     return this.isReopening || this.check.isPending;
+  }
+
+  /** The check has found that the directory at the share's path, if there is one, must not be served. */
+  get isRejected(): boolean {
+    return !this.isReopening && this.check.isRejected;
   }
 
   /** Why this node does not serve the share; empty while it does. */
@@ -177,6 +196,15 @@ export class ShareMonitor implements GroupMember, Probed {
       found.push(shareCondition("STORAGE_NOT_SHARED", share, text));
     }
     return probe.openRoot === null ? found : [...found, probe.openRoot];
+  }
+
+  /** Clients repeat the call until their timeout, and keep their session for the other shares. */
+  private async rejectCall(): Promise<void> {
+    const message = `share ${this.share} is not available at ${this.env.node}`;
+    throw new HoldfastError(ErrorCode.SHARE_UNAVAILABLE, message, {
+      next: "holdfast status",
+      retryAfterMs: 500,
+    });
   }
 
   private get isStopped(): boolean {

@@ -59,6 +59,10 @@ export class ShareCheck {
     return this.state.kind === "rejected" ? this.state.why : "";
   }
 
+  get isRejected(): boolean {
+    return this.state.kind === "rejected";
+  }
+
   /** The first check is in progress, and not overdue. */
   get isPending(): boolean {
     return this.state.kind === "unchecked" && this.ageMs < SLOW_CHECK_MS;
