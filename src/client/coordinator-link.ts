@@ -33,6 +33,8 @@ interface Waiting {
 const PAUSE_FIRST_MS = 15;
 const PAUSE_MAX_MS = 250;
 const SWEEP_MS = 50;
+/** Longer than an election takes. */
+const STALLED_MS = 2_000;
 const FIRST_ID = 16;
 /** Any call that every node answers at once; its response is not awaited. */
 const PING: v1.ICoordinatorRequest = { id: 1, query: { stale: true, cluster: {} } };
@@ -61,6 +63,10 @@ export class CoordinatorLink {
   #pause: Timer | null = null;
   #nextId = FIRST_ID;
   #closed = false;
+  /** Since when calls have waited at this node without a final response to any. */
+  #stalledSinceMs = Number.POSITIVE_INFINITY;
+  /** True once the cluster rejects late copies: then a call may be sent again while a node still has it. */
+  leavesStalledNodes = false;
 
   constructor(network: ClientNetwork, runtime: Runtime, settings: LinkSettings) {
     this.#network = network;
@@ -216,6 +222,7 @@ export class CoordinatorLink {
     this.#liveness = null;
     this.#endpoints.avoid(this.#address);
     this.#address = "";
+    this.#stalledSinceMs = Number.POSITIVE_INFINITY;
     stream?.close(silent);
     for (const call of this.#waiting.values()) {
       if (call.sent) call.uncertain = true;
@@ -245,6 +252,7 @@ export class CoordinatorLink {
         return this.#later(call, error);
     }
     this.#waiting.delete(call.id);
+    this.#stalledSinceMs = Number.POSITIVE_INFINITY;
     call.resolve({ response: message, uncertain: call.uncertain });
   }
 
@@ -265,7 +273,15 @@ export class CoordinatorLink {
       const nowMs = this.#runtime.clock.monotonicMs();
       for (const call of this.#waiting.values()) if (call.deadlineAtMs <= nowMs) this.#expire(call);
       if (this.#waiting.size > 0) this.#armSweep();
+      this.#checkProgress(nowMs);
     });
+  }
+
+  /** A node may respond to pings and forward heartbeats, and still commit nothing: it was removed, or its log disk hangs. */
+  #checkProgress(nowMs: number): void {
+    if (this.#stream === null || !this.leavesStalledNodes) return;
+    this.#stalledSinceMs = this.#waiting.size === 0 ? Number.POSITIVE_INFINITY : Math.min(this.#stalledSinceMs, nowMs);
+    if (nowMs - this.#stalledSinceMs >= STALLED_MS) this.#down(true);
   }
 
   #expire(call: Waiting): void {

@@ -13,8 +13,8 @@ import { type KeyServerOptions, nodeRecordOf } from "./key-server.js";
 import { KeyWatch } from "./key-watch.js";
 import type { ClientNetwork } from "./transport-api.js";
 
-/** From this cluster version on, any node forwards a heartbeat. */
-const FORWARDING_VERSION = 13;
+/** From this cluster version on, commands are ordered, and any node forwards a heartbeat. */
+const ORDERED_VERSION = 13;
 const RETRY_MS = 1_000;
 
 /** Time limit of one call. */
@@ -237,7 +237,11 @@ export class ResumeKeys {
 
   #takeMembers({ members, cluster }: v1.IStateAnswer): void {
     const voters = (members ?? []).flatMap(({ learner, grpcAddress }) => (!learner && grpcAddress) || []);
-    if (voters.length > 0) this.#lease?.setCoordinators(voters, (cluster?.level ?? 0) >= FORWARDING_VERSION);
+    if (voters.length > 0) {
+      const isOrdered = (cluster?.level ?? 0) >= ORDERED_VERSION;
+      this.#lease?.setCoordinators(voters, isOrdered);
+      this.#link.leavesStalledNodes = isOrdered;
+    }
     this.#link.learn(voters);
     if (this.#state === "closed") return;
     this.#membersTimer = this.#runtime.scheduler.after(MEMBERS_EVERY_MS, () => {

@@ -29,6 +29,7 @@ class KeyCoordinator {
   members = members(["n1:1", "n2:1", "n3:1"]);
   refusals = 0;
   isDown = false;
+  level = 12;
 
   accept(stream: ServerStream<v1.ICoordinatorResponse>) {
     return {
@@ -39,7 +40,7 @@ class KeyCoordinator {
 
   protected answer(request: v1.ICoordinatorRequest): v1.ICoordinatorResponse {
     const id = request.id ?? 0;
-    if (request.query?.cluster) return { id, answer: { members: this.members } };
+    if (request.query?.cluster) return { id, answer: { members: this.members, cluster: { level: this.level } } };
     if (this.refusals > 0) {
       this.refusals -= 1;
       return { id, error: { code: ErrorCode.NO_QUORUM, message: "no leader" } };
@@ -248,6 +249,19 @@ describe(`client: resume keys (SEED=${SEED})`, () => {
     stop("n3:1");
     await world.pass(5_000);
     assert.ok(keys.leaseLeftMs() > 0, "two of the three that vote by now");
+    keys.close();
+  });
+
+  it("turns to another node when its own responds to pings and commits nothing", async () => {
+    const healthy = new KeyCoordinator();
+    const { world, network, keys, link } = start(healthy);
+    const removed = new KeyCoordinator();
+    healthy.level = removed.level = 13;
+    network.add("n1:1", NOBODY, removed).heartbeats = link("n2:1").heartbeats;
+    await world.settle(keys.register());
+    removed.refusals = Infinity;
+    await world.settle(keys.claim("k", bytes("a"), { deadlineMs: 5_000 }));
+    assert.deepEqual(healthy.applied, ["claim k"]);
     keys.close();
   });
 
