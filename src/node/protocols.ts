@@ -11,7 +11,6 @@ import { webdav } from "./dav.js";
 import type { ProtocolParts } from "./protocol-listener.js";
 import { networkInterfacesAt } from "./network-interfaces.js";
 import { virtualIpsIn } from "./virtual-ips/virtual-ips.js";
-import { nfsWarnings } from "./schema/nfs.js";
 import { nfsWiring, smbWiring } from "./wiring.js";
 
 /** The ways in that this node's configuration asks for. */
@@ -47,7 +46,6 @@ function smb({
 
 function nfs({ config, runtime, replica, fileNode, listenerAt }: ProtocolParts): readonly Protocol[] {
   if (config.nfs === undefined) return [];
-  for (const warning of nfsWarnings(config.nfs)) runtime.log.warn({}, warning);
   const parts: NfsParts = {
     ...nfsWiring({ name: config.name, runtime, replica }, fileNode),
     shares: () => config.shares.map(({ name }) => name),

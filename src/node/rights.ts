@@ -15,6 +15,7 @@ import { EventKind } from "../state/index.js";
 import type { v1 } from "../wire/index.js";
 import { quoted } from "../wire/shell.js";
 import { type ConfigSources, loadConfig, type NodeConfig } from "./config.js";
+import { nfsWarnings } from "./schema/nfs.js";
 import { hostIdsWarnings } from "./host-ids.js";
 import { AccountCheck, isQualified, type Lists } from "./principals.js";
 import { changedMembers, changedSettings } from "./changed-settings.js";
@@ -256,6 +257,7 @@ export class Rights {
       ...this.exportConditions(this.inForce.shares),
       ...idleShareSettings(this.inForce.shares),
       ...hostIdsWarnings({ ...this.atStart, shares: [...this.inForce.shares] }),
+      ...nfsWarnings(this.atStart.nfs),
       ...this.unapplied(),
     ];
     const members = changedMembers(this.atStart, this.written, [...this.members()]);

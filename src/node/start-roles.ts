@@ -350,6 +350,7 @@ async function startFileNode(parts: FileNodeParts, grpc: GrpcServer, role: Coord
       ...lease.conditions(),
       ...(areSettingsCommitted ? settingDoubts(atStart) : []),
       ...stuckEffects(fileNode.core),
+      ...fileNode.core.nfsRecalls.conditions(),
       ...snapshots.conditions(config.shares),
       ...links.conditions(config.shares),
       ...spaceWarnings(served.all),

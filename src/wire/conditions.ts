@@ -86,6 +86,7 @@ export const CONDITIONS = {
   STORAGE_NOT_SHARED: row("error", "Nodes serve one share from directories in which they do not see each other.", "mount the same storage at all nodes"),
   OPERATION_STUCK: row("error", "The storage fails each attempt at a file system operation, which blocks its path at all nodes.", "repair the storage; the operation then ends by itself"),
   OPERATION_SLOW: row("warning", "A file system operation takes long, and blocks its path at all nodes meanwhile.", "check the load of the storage"),
+  NFS_RECALL_UNANSWERED: row("warning", "An NFS client has not returned a delegation, and others wait for that file. It is revoked 15 s after its recall.", "check that client if this repeats; holdfast handles -o wide shows the file"),
   SHARE_FULL: row("warning", "A share has no bytes or no inodes left, so writes fail.", "delete files, raise the quota, or add storage"),
   SHARE_NEARLY_FULL: row("warning", "A share has under 5% of its bytes or inodes left.", "delete files, raise the quota, or add storage"),
   SHARE_OVERLAPS: row("warning", "A share is not served, because its directory overlaps that of another share.", "remove one of the two, or set acceptOverlap"),

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { appendFileSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
+import { connect } from "../../src/client/index.js";
 import { WITH_BACK_CHANNEL } from "../protocols/nfs/callbacks.js";
 import { NfsTalker, overTcp } from "../protocols/nfs/client.js";
 import * as ops from "../protocols/nfs/operations.js";
@@ -18,7 +19,7 @@ describe("an operator and the NFS delegations of a client that is switched off",
     [port = 0] = await freePorts(1);
     const root = join(cluster.folder, "root");
     mkdirSync(join(root, "plans"), { recursive: true });
-    const nfs = `nfs: { listen: "127.0.0.1:${port}" }`;
+    const nfs = `nfs: { listen: "127.0.0.1:${port}", delegations: all }`;
     appendFileSync(cluster.node("n1").config, `shareRoots: [${root}]\n${nfs}\n`);
     cluster.startAll();
     await cluster.untilReady();
@@ -36,10 +37,24 @@ describe("an operator and the NFS delegations of a client that is switched off",
   });
   after(() => cluster?.destroy());
 
-  it("sees them, and can remove their share", async () => {
+  it("sees them and who is waited for, is warned of `all`, and can remove their share", async () => {
     assert.match((await cluster.cli("handles")).stdout, / n1 +delegation /);
-    const { code, stderr } = await cluster.cli("shares", "remove", "plans");
-    assert.equal(code, 0, stderr);
-    await until("it has ended", WITHIN_MS, async () => (await cluster.items("handles")).length === 0);
+    const session = await connect({ nodes: [cluster.endpoints], deadlineMs: WITHIN_MS });
+    // Unlike an open, it has no handle while it waits.
+    const removed = session.remove("plans:/f").catch(() => {});
+    try {
+      await until("status names the holder", WITHIN_MS, async () => {
+        const { stdout } = await cluster.cli("status");
+        assert.match(stdout, /wait for the NFS client laptop \(127\.0\.0\.1\).*\[NFS_RECALL_UNANSWERED\]/);
+        assert.match(stdout, /nfs\.delegations: all means read/);
+        return true;
+      });
+      const { code, stderr } = await cluster.cli("shares", "remove", "plans");
+      assert.equal(code, 0, stderr);
+      await until("it has ended", WITHIN_MS, async () => (await cluster.items("handles")).length === 0);
+      await removed;
+    } finally {
+      session.abandon();
+    }
   });
 });

@@ -1,6 +1,7 @@
 import type { CoordinatorClient } from "../../coordinator/api.js";
 import type { NodeLease, Runtime, Timer } from "../../runtime/api.js";
 import type { Feature } from "../../state/versions.js";
+import { type Condition, condition } from "../../wire/conditions.js";
 import type { v1 } from "../../wire/index.js";
 import type { NfsDelegation } from "../../wire/lease-state.js";
 import { limits } from "../../wire/limits.js";
@@ -10,6 +11,8 @@ import type { OwnedSession } from "./sessions.js";
 const TICK_MS = 1_000;
 /** For a client at each tick. A recall that another client waits for may be queued behind them. */
 const AGED_RECALLS_MAX = 512;
+/** A client that works returns a delegation sooner. */
+const REPORTED_AFTER_MS = 2_000;
 
 /** What this class uses of `NodeCore`. */
 interface Core {
@@ -68,6 +71,18 @@ export class NfsRecalls {
 
   ended(call: Call): void {
     this.calls.delete(call);
+  }
+
+  conditions(): Condition[] {
+    if (this.held.size === 0) return [];
+    const isLate = ({ waitedMs }: NfsDelegation) => waitedMs >= REPORTED_AFTER_MS;
+    const [first, ...others] = [...this.core.sessions.values()].filter(({ id, record }) =>
+      record.posix && [...(this.core.options.nfsDelegationsOf?.(id) ?? [])].some(isLate),
+    );
+    if (first === undefined) return [];
+    const more = others.length > 0 ? `, and for ${others.length} more` : "";
+    const text = `other clients wait for the NFS client ${first.record.clientName} to return a delegation${more}`;
+    return [condition("NFS_RECALL_UNANSWERED", text)];
   }
 
   private tick(): void {

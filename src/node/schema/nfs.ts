@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { type Condition, condition } from "../../wire/conditions.js";
 import { accountProblem } from "../../wire/export-entries.js";
 import { limits } from "../../wire/limits.js";
 import { NOBODY_ID, POSIX_ID_MAX } from "../../wire/typed-values.js";
@@ -51,8 +52,8 @@ export const exportsSchema = z
 
 export type NfsExports = z.infer<typeof exportsSchema>;
 
-export function nfsWarnings(nfs: z.infer<typeof nfsSchema> | undefined): string[] {
+export function nfsWarnings(nfs: z.infer<typeof nfsSchema> | undefined): Condition[] {
   return nfs?.delegations === "all"
-    ? ["nfs.delegations: all means read, since write delegations can lose data: set it to read"]
+    ? [condition("SETTING_IGNORED", "nfs.delegations: all means read, since write delegations can lose data", "", "set it to read")]
     : [];
 }
