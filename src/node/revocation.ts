@@ -17,7 +17,7 @@ export interface RevocationParts {
   readonly replica: Pick<Replica, "state" | "propose" | "onEvents" | "onResync">;
   readonly core: NodeCore;
   readonly users: Pick<Users, "isLoginRecordValid" | "onChange">;
-  readonly rights: Pick<Rights, "rightOf" | "onChange"> & Partial<Pick<Rights, "exposures">>;
+  readonly rights: Pick<Rights, "rightOf" | "onChange"> & Partial<Pick<Rights, "exposures" | "catalog">>;
 }
 
 const LOOK_EVERY_MS = 250;
@@ -148,13 +148,18 @@ export class Revocation {
   /** An NFS client that has not come to this node yet resumes only the sessions of its exports, and the others expire. */
   private isUnexported({ id, principal }: SessionRecord, share: string): boolean {
     const peer = this.parts.core.sessions.get(id)?.peer;
-    if (peer?.protocol !== "nfs") return false;
+    if (peer?.protocol !== "nfs" || this.isWithheld(share)) return false;
     return this.parts.rights.exposures?.get(share)?.nfsExport(peer.address)?.principal !== principal;
+  }
+
+  /** Calls on such a share are denied, but no right was taken away: its handles and locks wait until it is served again. */
+  private isWithheld(name: string): boolean {
+    return this.parts.rights.catalog?.withheld.some(({ share }) => share.name === name) ?? false;
   }
 
   private mayHave(identity: Identity, { share, grantedAccess }: v1.IHandleRecord): boolean {
     const right = this.parts.rights.rightOf(identity, share ?? "");
-    if (right === "write") return true;
+    if (right === "write" || this.isWithheld(share ?? "")) return true;
     return right === useOf({ desiredAccess: grantedAccess ?? 0, disposition: v1.Disposition.OPEN });
   }
 }

@@ -11,6 +11,7 @@ import { sambaAclRejection } from "../../vfs/shares/samba-acls.js";
 import { markTree, protectionOf } from "../../vfs/shares/protection.js";
 import { migrateOwners } from "../../vfs/owner-migration.js";
 import { openShare } from "../../vfs/open-share.js";
+import { ShareRoot } from "../../vfs/share-gate.js";
 import { ThreadBudget, threadsForShares } from "../../vfs/thread-budget.js";
 import type { Replica } from "../../replica/api.js";
 import type { Runtime } from "../../runtime/index.js";
@@ -56,13 +57,19 @@ export function monitorFactory(parts: ShareParts): (share: Share) => ShareMonito
   const groups = new MountGroups();
   const isPortable = () => supports(replica.state.cluster(), "portableTrees");
   Object.assign(parts.labels, protectionLabels(parts.rights.sharesInFile));
+  const roots = new Map<string, ShareRoot>();
   return (share) => {
     const { name, path } = share;
     const current = () => config.shares.find((each) => each.name === name) ?? share;
     // A node that starts learns of later definitions before it opens the share.
     let opened = share;
     const register = shareRegister(replica, settingsOf(share));
+    // Handles outlast the monitor of a share that is withheld, and have to reach the directory that the next one accepts.
+    const key = `${name}:${path}`;
+    const root = roots.get(key) ?? new ShareRoot(name, () => register.fileIds() === v1.FileIds.FILE_IDS_NUMBER);
+    roots.set(key, root);
     return new ShareMonitor({
+      root,
       node: config.name,
       share: name,
       path,

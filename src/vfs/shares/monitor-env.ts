@@ -6,6 +6,7 @@ import type { MountGroups } from "./mount-group.js";
 import type { Mount } from "./mounts.js";
 import type { FilePermissions } from "./open-root.js";
 import type { ShareOwnership } from "./share-ownership.js";
+import type { ShareRoot } from "../share-gate.js";
 
 /** A directory that was opened. */
 export interface OpenedShare extends Vfs {
@@ -18,6 +19,8 @@ export interface ShareMonitorEnv {
   readonly node: string;
   readonly share: string;
   readonly path: string;
+  /** That of an earlier monitor of this share and path, through which handles may still be open. */
+  readonly root?: ShareRoot;
   /** The share is in the configuration file. */
   readonly isInFile?: boolean;
   readonly runtime: Runtime;

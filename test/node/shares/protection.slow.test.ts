@@ -1,11 +1,15 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { existsSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { randomBytes } from "node:crypto";
+import { existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { closing } from "../../../src/runtime/closing.js";
 import { MIGRATED } from "../../../src/vfs/inode-records.js";
 import { PosixVfs } from "../../../src/vfs/posix-vfs.js";
 import { markTree, readMarks } from "../../../src/vfs/shares/protection.js";
-import { WITHIN_MS } from "../../access/guarded-node.js";
+import { access } from "../../../src/wire/access.js";
+import { ErrorCode } from "../../../src/wire/errors.js";
+import { v1 } from "../../../src/wire/index.js";
+import { type FileSession, WITHIN_MS } from "../../access/guarded-node.js";
 import { until } from "../../until.js";
 import { OneNode } from "./one-node.js";
 
@@ -53,6 +57,55 @@ describe("a tree that knows how it is protected", () => {
       await served(name);
       assert.equal(await marks(node.mkdir(name)), mark);
     }
+  });
+
+  it("keeps a persistent handle and its lock while it is withheld", async () => {
+    const path = node.mkdir("home");
+    await node.start([
+      { name: "home", path, acls: true },
+      { name: "other", path: node.mkdir("other") },
+    ]);
+    await marked(path);
+    const [holder, rival] = [await node.session(), await node.session()];
+    const open = async (session: FileSession, share: string) => {
+      const shareMode = { read: true, write: true };
+      const asked = {
+        share,
+        path: "db",
+        shareMode,
+        desiredAccess: access.readData | access.writeData,
+        createGuid: randomBytes(16),
+      };
+      const { OPEN_IF: disposition } = v1.Disposition;
+      return (
+        (await session.must({ open: { ...asked, disposition, kind: v1.HandleKind.PERSISTENT } })).open
+          ?.handle ?? null
+      );
+    };
+    const elements = [{ length: 10, exclusive: true, failImmediately: true }];
+    const handle = await open(holder, "home");
+    await holder.must({ lock: { handle, elements } });
+    const write = { write: { handle, data: Buffer.from("kept") } };
+
+    const mark = `${path}/.holdfast/protected-by-acls`;
+    writeFileSync(`${mark}.copy`, "");
+    renameSync(`${mark}.copy`, mark);
+    await withheld("home", "lost their extended attributes");
+    assert.equal((await holder.call(write)).error?.code, ErrorCode.ACCESS_DENIED);
+    // The node closes this handle in a pass that sees the other one too.
+    await open(holder, "other");
+    await node.change("set", "other", { writers: ["chief"] });
+    await until("the revoked handle is closed", WITHIN_MS, async () => {
+      const { handles } = await node.rpc<{ handles: v1.IHandleRecord[] }>("Admin/ListHandles");
+      return !JSON.stringify(handles).includes('"other"');
+    });
+
+    await node.change("accept", "home");
+    await served("home");
+    await holder.must(write);
+    assert.equal(readFileSync(`${path}/db`, "utf8"), "kept");
+    const refused = await rival.call({ lock: { handle: await open(rival, "home"), elements } });
+    assert.equal(refused.error?.code, ErrorCode.LOCK_NOT_GRANTED);
   });
 
   it("follows shares set, and is not opened by shares reset", async () => {
