@@ -51,7 +51,7 @@ export const CONDITIONS = {
   STATE_DIVERGED: row("error", "Members have different states after the same log. A node that differs from the majority loads theirs.", "holdfast debug bundle, and report the bug"),
   NODE_ISOLATED: row("error", "A node receives nothing from any other member.", "check its network and its firewall"),
   LINK_BROKEN: row("error", "A node does not hear a peer that other members hear.", "check the network and the firewall between the two"),
-  DATA_DISK_FULL: row("error", "The disk of a node's data directory is nearly full. While that node leads, opens and locks are rejected.", "free space there; if it is the leader, holdfast leader move"),
+  DATA_DISK_FULL: row("error", "The disk of a node's data directory is nearly full. It hands leadership over; if all are full, opens and locks are rejected.", "free space there"),
   DATA_DISK_STALLED: row("error", "A write to a node's log does not return.", "check the disk of its data directory"),
   DATA_DISK_SLOW: row("warning", "Writes to a node's log are slow, which delays clients.", "check the disk of its data directory"),
   NODE_LAGS: row("warning", "A member is seconds behind the leader's log. It catches up by itself if it can.", "check that node's data disk and its load"),
