@@ -280,7 +280,8 @@ export class CoordinatorLink {
   /** A node may respond to pings and forward heartbeats, and still commit nothing: it was removed, or its log disk hangs. */
   #checkProgress(nowMs: number): void {
     if (this.#stream === null || !this.leavesStalledNodes) return;
-    this.#stalledSinceMs = this.#waiting.size === 0 ? Number.POSITIVE_INFINITY : Math.min(this.#stalledSinceMs, nowMs);
+    this.#stalledSinceMs =
+      this.#waiting.size === 0 ? Number.POSITIVE_INFINITY : Math.min(this.#stalledSinceMs, nowMs);
     if (nowMs - this.#stalledSinceMs >= STALLED_MS) this.#down(true);
   }
 

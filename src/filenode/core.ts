@@ -273,7 +273,7 @@ export class NodeCore {
     }
   }
 
-  /** Throws unless this node may serve now and still owns the session (guarantees.md). */
+  /** Throws unless this node may serve now and still owns the session: before a call, and again before its response (guarantees.md). */
   admit(session: OwnedSession | null): void {
     if (this.givenUp || this.options.lease.leftMs() <= 0)
       throw new HoldfastError(ErrorCode.LEASE_LOST, `${this.node} does not hold its node lease now`, {
@@ -286,11 +286,6 @@ export class NodeCore {
       throw new HoldfastError(ErrorCode.NOT_OWNER, `session ${session.id} has left ${this.node}`, {
         node: this.node,
       });
-  }
-
-  /** The same check before a response is sent. It has its own name so that a planted bug can leave out this one alone. */
-  admitReply(session: OwnedSession | null): void {
-    this.admit(session);
   }
 
   /**

@@ -40,7 +40,8 @@ class KeyCoordinator {
 
   protected answer(request: v1.ICoordinatorRequest): v1.ICoordinatorResponse {
     const id = request.id ?? 0;
-    if (request.query?.cluster) return { id, answer: { members: this.members, cluster: { level: this.level } } };
+    if (request.query?.cluster)
+      return { id, answer: { members: this.members, cluster: { level: this.level } } };
     if (this.refusals > 0) {
       this.refusals -= 1;
       return { id, error: { code: ErrorCode.NO_QUORUM, message: "no leader" } };

@@ -37,7 +37,7 @@ export function openForAttributes(
   if (deleteOnClose) throw denied(path);
   if (session.handles.has(idKey(handleId)))
     throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, "the handle id was used before");
-  core.admitReply(session);
+  core.admit(session);
   const info = fileInfo(path, stat);
   session.attributeHandles.set(idKey(handleId), { share, info });
   const handle = { persistent: new Uint8Array(handleId), volatile: 1 };

@@ -242,7 +242,7 @@ export async function onHandle<T>(
     const result = await (row.is !== "query"
       ? handle.commitState.whileInDoubt(operation)
       : withFirstUse(core, handle, operation));
-    core.admitReply(call.session);
+    core.admit(call.session);
     return result;
   } finally {
     call.counted.pop();

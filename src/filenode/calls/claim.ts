@@ -44,6 +44,6 @@ export async function claimCall(core: NodeCore, call: Call, request: v1.IOpenReq
   );
   const handle = findHandle(session, { persistent: open?.handle?.id ?? null });
   if (handle !== undefined) shareDescriptor(core, delegation, handle);
-  core.admitReply(session);
+  core.admit(session);
   return { open: openReply(open?.handle ?? {}, open ?? {}, null) };
 }

@@ -145,7 +145,7 @@ async function closeOnce(
   const mode = handle && !request.ifOpenSequence ? modeOf(core, "close", handle) : "await";
   if (handle && mode !== "await") {
     // If it is rejected, the request is retried and has to find the handle.
-    core.admitReply(call.session);
+    core.admit(call.session);
     dropHandle(core, handle);
     if (mode === "local") closeLocally(core, handle);
     else deferClose(core, handle, closeHandle);
@@ -167,6 +167,6 @@ async function closeOnce(
   // By now this node has heard of what other clients did before the close.
   if (handle && recent && !close.perform && !core.options.isUntouched(handle.record, recent.revision))
     info = (await infoOf(locate(core, handle))) ?? info;
-  core.admitReply(call.session);
+  core.admit(call.session);
   return { close: { info } };
 }

@@ -31,7 +31,7 @@ export async function downgradeCall(
     const take = (result: v1.ICommandResult) => takeHandle(core, session, result);
     const { open } = await executeToEnd(core, call, { downgradeHandle }, take);
     if (endsWrites && !handle.unmodified) noteWritten(core, handle);
-    core.admitReply(session);
+    core.admit(session);
     return { open: openReply(open?.handle ?? {}, open ?? {}, null) };
   } finally {
     if (endsWrites) handle.closing -= 1;

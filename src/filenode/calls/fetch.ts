@@ -45,7 +45,7 @@ export async function fetchCall(core: NodeCore, call: Call, request: v1.IFetchRe
         ),
       }
     : await fetch(path, limits.chunkBytesMax);
-  core.admitReply(call.session);
+  core.admit(call.session);
   return { fetched };
 }
 

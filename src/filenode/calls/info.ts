@@ -85,7 +85,7 @@ async function statByPath(core: NodeCore, call: Call, request: v1.IStatRequest):
   const tellsId = stat.posix && stat.directory && !call.expected?.fileId;
   if (tellsId && (await core.directoryIndexOf(share).add(vfs, [{ path, stat }])).size > 0)
     throw changedMeanwhile(path);
-  core.admitReply(call.session);
+  core.admit(call.session);
   return { stat: reply };
 }
 

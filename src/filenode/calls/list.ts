@@ -114,7 +114,7 @@ async function listDirectory(
   };
   if (request.names?.length) {
     const entries = await entriesOf(await possibleNames(vfs, path, request.names));
-    core.admitReply(call.session);
+    core.admit(call.session);
     return { list: { entries } };
   }
   const limitMax = request.namesOnly && !isHiding ? limits.namesPageMax : limits.pageMax;
@@ -132,7 +132,7 @@ async function listDirectory(
     const names = containing === "" ? read : read.filter((name) => folded(name).includes(containing));
     const entries = await entriesOf(names);
     after = read.at(-1) ?? after;
-    core.admitReply(call.session);
+    core.admit(call.session);
     if (more && (kept === null || isHiding) && entries.length === 0) continue;
     // The last name that was read may be a hidden one.
     if (isHiding) after = entries.at(-1)?.name ?? request.after ?? "";

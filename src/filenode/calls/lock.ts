@@ -69,7 +69,7 @@ export async function testLockCall(core: NodeCore, call: Call, request: v1.ITest
   if (error) throw HoldfastError.fromDetail(error);
   const isHidden =
     !!conflict && core.aclMode(share) !== "off" && !(await maySee(core, call, share, lock.fileId));
-  core.admitReply(session);
+  core.admit(session);
   return { testLock: { conflict: isHidden ? null : (conflict ?? null) } };
 }
 
@@ -116,6 +116,6 @@ export async function ackLeaseCall(core: NodeCore, call: Call, request: v1.IAckL
     const file = core.files.find(lease.share ?? "", lease.fileId ?? "");
     if (file !== undefined) file.leaseGrants += 1;
   }
-  core.admitReply(call.session);
+  core.admit(call.session);
   return { done: {} };
 }

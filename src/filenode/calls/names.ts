@@ -383,6 +383,6 @@ export async function byPath(
       };
     });
   const reply = await recordedIfRejected(core, call, attempt);
-  core.admitReply(call.session);
+  core.admit(call.session);
   return reply;
 }

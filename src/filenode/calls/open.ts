@@ -187,7 +187,7 @@ async function complete(core: NodeCore, attempt: Attempt, result: v1.ICommandRes
   reply.mode = (request.mode ?? 0) & OpenMode.all;
   if (file.permissions !== null) reply.maximalAccess = file.rights;
   if (stat?.posix) reply.maximalAccess = await maximalAccess(core, call, file, stat).catch(() => 0);
-  core.admitReply(call.session);
+  core.admit(call.session);
   return { open: reply };
 }
 

@@ -31,7 +31,7 @@ export async function resolveCall(core: NodeCore, call: Call, request: v1.IResol
   if (!slot.result?.length) return { resolve: { known: false } };
   const result = v1.CommandResult.decode(slot.result);
   await grantHolds(core, call.session, result);
-  core.admitReply(call.session);
+  core.admit(call.session);
   return { resolve: { known: true, response: responseOf(core, result) } };
 }
 

@@ -60,7 +60,7 @@ export async function setAttributesCall(
       throw new HoldfastError(ErrorCode.ACCESS_DENIED, `${path} is read-only`);
     return { share, vfs, path, stat, rights, permissions };
   });
-  core.admitReply(call.session);
+  core.admit(call.session);
   return reply;
 }
 

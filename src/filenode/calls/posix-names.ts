@@ -63,7 +63,7 @@ export async function locateCall(core: NodeCore, call: Call, request: v1.ILocate
   const fileId = request.fileId ?? "";
   const found = await findById(core, call, request.share ?? "", fileId);
   if (found === null) throw staleFileId(fileId);
-  core.admitReply(call.session);
+  core.admit(call.session);
   return { locate: found };
 }
 

@@ -25,7 +25,7 @@ export async function handleStateCall(
   const lock = { handleId: record.id ?? null, lock: { owner } };
   const { error, conflict } = await core.options.coordinator.query({ stale: true, lock }, call.deadlineMs);
   if (error) throw HoldfastError.fromDetail(error);
-  core.admitReply(call.session);
+  core.admit(call.session);
   return { handleState: { grantedAccess: access, hasLocks: !!conflict } };
 }
 

@@ -54,7 +54,7 @@ export async function stageCall(core: NodeCore, call: Call, request: v1.IStageRe
     await queued(core, bytes, () =>
       core.staging.fill(call.session, vfs, { share, path, staged, files, requested }),
     );
-    core.admitReply(call.session);
+    core.admit(call.session);
     return files.length === 0 ? { done: {} } : { write: { written: bytes } };
   }
   if (request.copy)
@@ -66,7 +66,7 @@ export async function stageCall(core: NodeCore, call: Call, request: v1.IStageRe
   await queued(core, data.length, () =>
     core.staging.write(call.session, vfs, { share, path, staged, offset, data }),
   );
-  core.admitReply(call.session);
+  core.admit(call.session);
   return { write: { written: data.length, offset } };
 }
 
@@ -189,7 +189,7 @@ export async function putCall(core: NodeCore, call: Call, request: v1.IPutReques
     const open = { status: v1.OpenResult.Status.DONE, handle: { ...handle.record, sole: false } };
     takeHandle(core, call.session, { open, revision: core.revision });
   }
-  core.admitReply(call.session);
+  core.admit(call.session);
   return reply;
 }
 

@@ -95,6 +95,6 @@ export async function reconnected(
   if (record.locks?.length) await openFile.settled();
   const lookup = () => statGranted(core, record, vfs);
   const stat = await (hasMoved ? core.afterTakeover(share, lookup) : lookup());
-  core.admitReply(session);
+  core.admit(session);
   return { open: openReply(record, open, stat) };
 }

@@ -22,7 +22,7 @@ export async function spaceCall(core: NodeCore, call: Call, request: v1.ISpaceRe
       if (!UNREACHABLE.has(HoldfastError.from(error).code)) throw error;
       return spaceAt("");
     });
-  core.admitReply(call.session);
+  core.admit(call.session);
   return { space };
 }
 

@@ -57,7 +57,7 @@ export async function openUnlogged(core: NodeCore, call: Call, request: v1.IOpen
       if (!call.authSys?.isTrusted) await checkStillReadable(resolved, now);
       const id = core.options.runtime.random.bytes(limits.guidBytes);
       const asked = { ...ordinary, path, ignoreCase: false, disposition: v1.Disposition.OPEN };
-      core.admitReply(call.session);
+      core.admit(call.session);
       const running = new Running();
       unloggedReads.set(idKey(id), {
         request: asked,
@@ -155,7 +155,7 @@ async function use(
       return await use(core, call, read, request);
     const endOfFile =
       data.length < length || (!!call.session.record.posix && (await endsAt(read.file, offset + length)));
-    core.admitReply(call.session);
+    core.admit(call.session);
     return { read: { data, endOfFile } };
   } finally {
     read.running.end();
@@ -181,7 +181,7 @@ async function close(core: NodeCore, call: Call, read: UnloggedHandle): Promise<
   await read.file.close();
   const handle = await read.recorded?.catch(() => undefined);
   if (handle !== undefined) return closeCall(core, { ...call, request: null }, { handle });
-  core.admitReply(call.session);
+  core.admit(call.session);
   return { close: {} };
 }
 

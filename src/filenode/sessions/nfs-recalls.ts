@@ -76,8 +76,8 @@ export class NfsRecalls {
   conditions(): Condition[] {
     if (this.held.size === 0) return [];
     const isLate = ({ waitedMs }: NfsDelegation) => waitedMs >= REPORTED_AFTER_MS;
-    const [first, ...others] = [...this.core.sessions.values()].filter(({ id, record }) =>
-      record.posix && [...(this.core.options.nfsDelegationsOf?.(id) ?? [])].some(isLate),
+    const [first, ...others] = [...this.core.sessions.values()].filter(
+      ({ id, record }) => record.posix && [...(this.core.options.nfsDelegationsOf?.(id) ?? [])].some(isLate),
     );
     if (first === undefined) return [];
     const more = others.length > 0 ? `, and for ${others.length} more` : "";

@@ -54,6 +54,13 @@ export type NfsExports = z.infer<typeof exportsSchema>;
 
 export function nfsWarnings(nfs: z.infer<typeof nfsSchema> | undefined): Condition[] {
   return nfs?.delegations === "all"
-    ? [condition("SETTING_IGNORED", "nfs.delegations: all means read, since write delegations can lose data", "", "set it to read")]
+    ? [
+        condition(
+          "SETTING_IGNORED",
+          "nfs.delegations: all means read, since write delegations can lose data",
+          "",
+          "set it to read",
+        ),
+      ]
     : [];
 }

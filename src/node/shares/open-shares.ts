@@ -66,7 +66,8 @@ export function monitorFactory(parts: ShareParts): (share: Share) => ShareMonito
     const register = shareRegister(replica, settingsOf(share));
     // Handles outlast the monitor of a share that is withheld, and have to reach the directory that the next one accepts.
     const key = `${name}:${path}`;
-    const root = roots.get(key) ?? new ShareRoot(name, () => register.fileIds() === v1.FileIds.FILE_IDS_NUMBER);
+    const root =
+      roots.get(key) ?? new ShareRoot(name, () => register.fileIds() === v1.FileIds.FILE_IDS_NUMBER);
     roots.set(key, root);
     return new ShareMonitor({
       root,

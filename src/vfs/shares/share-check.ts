@@ -45,7 +45,8 @@ export class ShareCheck {
     private readonly onAccepted: (mount: HeldMount, former: HeldMount | null) => void,
   ) {
     this.begunMs = env.runtime.clock.monotonicMs();
-    this.root = env.root ?? new ShareRoot(env.share, () => env.fileIds.fileIds() === v1.FileIds.FILE_IDS_NUMBER);
+    this.root =
+      env.root ?? new ShareRoot(env.share, () => env.fileIds.fileIds() === v1.FileIds.FILE_IDS_NUMBER);
   }
 
   /** Identifies the directory and its mount; empty unless it is open. */

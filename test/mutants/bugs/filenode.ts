@@ -11,8 +11,10 @@ export const FILENODE_BUGS = {
   },
   noLeaseCheckBeforeReply: {
     rule: "files",
-    breaks: "the node lease is not looked at again before the reply",
-    patches: [["filenode/core.js", "admitReply(session) {", "admitReply(session) { return;"]],
+    breaks: "a call on a handle does not check the node lease again before its response",
+    patches: [
+      ["filenode/calls/call.js", "core.admit(call.session);\n        return result;", "return result;"],
+    ],
   },
   lateWriteAfterTakeover: {
     rule: "files",
