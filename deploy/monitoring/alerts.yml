@@ -73,7 +73,7 @@ groups:
         annotations:
           conditions: DATA_DISK_FULL
           summary: "{{ $labels.instance }} has a full data disk"
-          next: "free space there; if it is the leader: holdfast leader move"
+          next: "free space there"
       - alert: HoldfastDiskFillsUp
         expr: holdfast_disk_free_bytes < 1e9
         for: 5m
