@@ -63,8 +63,8 @@ export class CoordinatorLink {
   #pause: Timer | null = null;
   #nextId = FIRST_ID;
   #closed = false;
-  /** Since when calls have waited at this node without a final response to any. */
-  #stalledSinceMs = Number.POSITIVE_INFINITY;
+  /** The oldest call that waits, and since when it has been that at this node. */
+  #oldest = { id: 0, sinceMs: 0 };
   /** True once the cluster rejects late copies: then a call may be sent again while a node still has it. */
   leavesStalledNodes = false;
 
@@ -222,7 +222,7 @@ export class CoordinatorLink {
     this.#liveness = null;
     this.#endpoints.avoid(this.#address);
     this.#address = "";
-    this.#stalledSinceMs = Number.POSITIVE_INFINITY;
+    this.#oldest.id = 0;
     stream?.close(silent);
     for (const call of this.#waiting.values()) {
       if (call.sent) call.uncertain = true;
@@ -252,7 +252,6 @@ export class CoordinatorLink {
         return this.#later(call, error);
     }
     this.#waiting.delete(call.id);
-    this.#stalledSinceMs = Number.POSITIVE_INFINITY;
     call.resolve({ response: message, uncertain: call.uncertain });
   }
 
@@ -279,10 +278,10 @@ export class CoordinatorLink {
 
   /** A node may respond to pings and forward heartbeats, and still commit nothing: it was removed, or its log disk hangs. */
   #checkProgress(nowMs: number): void {
-    if (this.#stream === null || !this.leavesStalledNodes) return;
-    this.#stalledSinceMs =
-      this.#waiting.size === 0 ? Number.POSITIVE_INFINITY : Math.min(this.#stalledSinceMs, nowMs);
-    if (nowMs - this.#stalledSinceMs >= STALLED_MS) this.#down(true);
+    const [call] = this.#waiting.values();
+    if (call === undefined || this.#stream === null || !this.leavesStalledNodes) return;
+    if (call.id !== this.#oldest.id) this.#oldest = { id: call.id, sinceMs: nowMs };
+    if (nowMs - this.#oldest.sinceMs >= STALLED_MS) this.#down(true);
   }
 
   #expire(call: Waiting): void {
