@@ -319,6 +319,8 @@ export class Coordinator {
     if (!node || node.foreign) return null;
     if (node.name === this.config.name && this.replica.health().hasStalledDisk)
       return errorDetail(ErrorCode.NOT_READY, `the log disk of ${node.name} is too slow to follow the log`);
+    if (node.name === this.config.name && this.replica.health().isBehind)
+      return errorDetail(ErrorCode.NOT_READY, `${node.name} has yet to catch up with the log`);
     if (this.promises.isMember(node.name ?? "")) return null;
     return errorDetail(ErrorCode.UNKNOWN_MEMBER, `${node.name} is no longer a member of the cluster`, {
       next: `stop ${node.name}`,

@@ -102,6 +102,8 @@ export interface MemberHealth {
   readonly slowDiskMs: number;
   /** Its disk is too slow for it to follow the log, and that of another member is not. */
   readonly hasStalledDisk: boolean;
+  /** The leader says that it falls further and further behind the log. */
+  readonly isBehind: boolean;
   readonly lags: readonly Lag[];
   /** Entries that are committed, as far as it has heard from any member, and not applied here. */
   readonly lagEntries: number;

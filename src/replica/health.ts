@@ -9,6 +9,7 @@ import {
   cutOffPeers,
   DISK_STALL_MS,
   hasStalledDisk,
+  isBehind,
   isIsolated,
   lagEntriesOf,
   lagsOf,
@@ -43,6 +44,7 @@ export function healthOf(member: Member): MemberHealth {
     isIsolated: isIsolated(member),
     slowDiskMs: diskMs >= SLOW_DISK_MS ? diskMs : 0,
     hasStalledDisk: hasStalledDisk(member),
+    isBehind: isBehind(member),
     lags: lagsOf(member),
     lagEntries: lagEntriesOf(member),
   };

@@ -80,10 +80,10 @@ function countDelays({ reports, position, raft }: Member): void {
     // The last report of a silent peer says nothing of the present.
     if (!isHeard(peer)) continue;
     peer.delayRounds = appliedByRound.filter((index) => index > (peer.report.applied ?? Infinity)).length;
-    const isBehind =
+    const isLate =
       peer.delayRounds >= Math.max(BEHIND_ROUNDS, peer.firstDelayRounds) &&
       !raft.status().progress.some((each) => each.id === id && each.state === "snapshot");
-    peer.behindRounds = isBehind ? peer.behindRounds + 1 : 0;
+    peer.behindRounds = isLate ? peer.behindRounds + 1 : 0;
     if (peer.behindRounds <= 1) peer.firstDelayRounds = peer.delayRounds;
   }
   const isCalm = [...peers.values()].every((peer) =>
@@ -111,6 +111,7 @@ export function ownReport(member: Member): v1.IPeerReport {
   return {
     hears: peers.filter(([, peer]) => isHeard(peer)).map(([id]) => id),
     links: peers.filter(([, peer]) => isLinked(member, peer)).length,
+    behind: peers.filter(([, peer]) => fallsBehind(member, peer)).map(([id]) => id),
     applied: member.position.index,
     stalls: hasStalled(member),
     diskLow: member.deps.diskLow(),
@@ -163,6 +164,11 @@ export function lagsOf(member: Member): Lag[] {
         faultForMs: Math.max(peer.faultRounds, falls ? peer.behindRounds : 0) * ROUND_MS,
       };
     });
+}
+
+/** Only the leader can tell, since the entries that this member lacks say nothing of their age. */
+export function isBehind(member: Member): boolean {
+  return heardReports(member).some(({ behind }) => behind?.includes(member.raftId));
 }
 
 /** A member learns of a commit only with its entry, so its own commit index does not show how far behind it is. */
