@@ -172,10 +172,16 @@ describe("a condition is in status, its JSON, the console, the events and the me
       end: () => chmodSync(path("home"), 0o700),
     },
     {
-      what: "storage that is gone",
-      brings: { NOT_SERVING: "node/n1", NO_NODE_SERVES: "cluster" },
+      what: "one share whose directory is gone",
+      brings: { SHARE_NOT_SERVED: "share/demo" },
       begin: () => renameSync(cluster.share, path("away")),
       end: () => renameSync(path("away"), cluster.share),
+    },
+    {
+      what: "storage that is gone",
+      brings: { NOT_SERVING: "node/n1", NO_NODE_SERVES: "cluster" },
+      begin: () => [cluster.share, path("home")].map((share) => renameSync(share, `${share}.away`)),
+      end: () => [cluster.share, path("home")].map((share) => renameSync(`${share}.away`, share)),
     },
     {
       what: "two nodes that are down",

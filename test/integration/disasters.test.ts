@@ -10,8 +10,8 @@ const WITHIN_MS = 90_000;
 const MONITORING = ["alerts.yml", "grafana.json"].map((name) =>
   readFileSync(new URL(`../../../deploy/monitoring/${name}`, import.meta.url), "utf8"),
 );
-/** Figures of clusters with TLS, and of those that had a failover. */
-const NOT_YET = /^holdfast_(certificate_|last_failover_)/;
+/** Figures of clusters with TLS, of those that had a failover, and of those in which a condition holds. */
+const NOT_YET = /^holdfast_(certificate_|last_failover_|condition$)/;
 
 describe("the worst days of a cluster", function () {
   this.timeout(300_000);

@@ -44,9 +44,9 @@ describe("an operator and the NFS delegations of a client that is switched off",
     const removed = session.remove("plans:/f").catch(() => {});
     try {
       await until("status names the holder", WITHIN_MS, async () => {
-        const { stdout } = await cluster.cli("status");
-        assert.match(stdout, /wait for the NFS client laptop \(127\.0\.0\.1\).*\[NFS_RECALL_UNANSWERED\]/);
-        assert.match(stdout, /nfs\.delegations: all means read/);
+        const { stderr } = await cluster.cli("status");
+        assert.match(stderr, /wait for the NFS client laptop \(127\.0\.0\.1\).*\[NFS_RECALL_UNANSWERED\]/);
+        assert.match(stderr, /nfs\.delegations: all means read/);
         return true;
       });
       const { code, stderr } = await cluster.cli("shares", "remove", "plans");
