@@ -68,6 +68,7 @@ export class NodeNotes {
   /** By code and subject. */
   private readonly seen = new Map<string, Seen>();
   private isFirstPoll = true;
+  private clusterTimeMs = 0;
   private readonly endings: readonly (() => void)[];
 
   constructor(private readonly env: NodeNotesEnv) {
@@ -83,10 +84,12 @@ export class NodeNotes {
   /** Records a local event. */
   note(kind: string, text: string, about: v1.IEventTopic = {}): void {
     const { node, replica, ring } = this.env;
+    // A leader that steps down falls back to the time of its last entry, and events of one revision are listed by time.
+    this.clusterTimeMs = Math.max(this.clusterTimeMs, Math.round(replica.clusterTimeMs()));
     ring.push([
       {
         revision: ring.noteRevision(replica.appliedIndex),
-        clusterTimeMs: Math.round(replica.clusterTimeMs()),
+        clusterTimeMs: this.clusterTimeMs,
         wallMs: Date.now(),
         node,
         seenBy: node,

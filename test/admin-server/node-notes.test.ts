@@ -13,6 +13,7 @@ class Scene {
   leaseMs: number | undefined = undefined;
   withheld = "";
   full = false;
+  clusterTimeMs = 70;
   problems: Condition[] = [];
   private listeners: (() => void)[] = [];
   private info: LeaderInfo = { leaderId: 0, term: 0, isLeader: false, ready: false };
@@ -20,7 +21,7 @@ class Scene {
     node: "n1",
     replica: {
       appliedIndex: 5,
-      clusterTimeMs: () => 70,
+      clusterTimeMs: () => this.clusterTimeMs,
       leader: () => this.info,
       status: () => ({ lastElectionCause: "n2 was silent" }) as ReplicaStatus,
       onRoleChange: (listener) => {
@@ -79,6 +80,15 @@ describe("what a node notes by itself", () => {
     scene.notes.stop();
     scene.leads(3, 9);
     assert.equal(scene.told().length, 4);
+  });
+
+  it("keeps its events in order when it steps down and its cluster time falls back", () => {
+    const scene = new Scene();
+    scene.leads(1, 1);
+    scene.clusterTimeMs = 20;
+    scene.leads(0, 1);
+    const times = scene.ring.from(0).events.map(({ clusterTimeMs }) => clusterTimeMs);
+    assert.deepEqual(times, [70, 70, 70]);
   });
 
   it("tells a lease that is held, lost and held again, and why", () => {
