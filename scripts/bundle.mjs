@@ -21,6 +21,14 @@ const ENTRIES = {
 /** `wire` configures the generated code as it loads, in an order that chunks would not keep. */
 const UNBUNDLED = ["gen", "wire"];
 
+/** The indentation alone is 4% of the bundle. Names and lines stay, for stack traces. */
+const UNINDENT = {
+  name: "unindent",
+  generateBundle(_options, chunks) {
+    for (const chunk of Object.values(chunks)) chunk.code = chunk.code.replace(/^\t+/gm, "");
+  },
+};
+
 /** Writes `bundle` in `top`, the directory of the compiled sources. */
 export async function bundle(top) {
   const isPackage = (id) => !id.startsWith(".") && !isAbsolute(id);
@@ -30,6 +38,7 @@ export async function bundle(top) {
     platform: "node",
     external: (id) => isPackage(id) || UNBUNDLED.some((name) => id.startsWith(join(top, name) + sep)),
     makeAbsoluteExternalsRelative: false,
+    plugins: [UNINDENT],
     output: {
       dir: join(top, "bundle"),
       minifyInternalExports: false,

@@ -15,6 +15,7 @@ import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { basename, dirname, join, relative, sep } from "node:path";
 import { fileURLToPath } from "node:url";
+import { brotliCompressSync } from "node:zlib";
 
 const root = join(dirname(fileURLToPath(import.meta.url)), "..");
 const protoDir = join(root, "proto", "holdfast", "v1");
@@ -76,10 +77,10 @@ async function generateDescriptors() {
     "grpc/reflection/v1/reflection.proto": reflection("v1"),
     "grpc/reflection/v1alpha/reflection.proto": reflection("v1alpha"),
   });
-  // One string, because that costs a start almost nothing.
-  const json = JSON.stringify(JSON.stringify(described));
-  writeFileSync(join(outDir, "descriptors.js"), `export const descriptorsJson = ${json};\n`);
-  writeFileSync(join(outDir, "descriptors.d.ts"), "export declare const descriptorsJson: string;\n");
+  // One string, because that costs a start almost nothing; compressed, because few installations ever read it.
+  const packed = brotliCompressSync(JSON.stringify(described)).toString("base64");
+  writeFileSync(join(outDir, "descriptors.js"), `export const packedDescriptors = "${packed}";\n`);
+  writeFileSync(join(outDir, "descriptors.d.ts"), "export declare const packedDescriptors: string;\n");
 }
 
 function generate(module, copies, flags) {
@@ -126,7 +127,7 @@ function withoutBodies(code) {
 }
 
 function withoutIndentation(code) {
-  return code.replace(/^ +/gm, "");
+  return code.replace(/^\s+/gm, "");
 }
 
 /**

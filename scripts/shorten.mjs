@@ -32,7 +32,27 @@ const LOCALS = {
 const TOKEN =
   /"(?:[^"\\\n]|\\.)*"|\$root\.holdfast\.v1\.(?=[A-Z])|\$Object\.hasOwnProperty(?=\.call)|(?<![\w$.])[\w$]+(?![\w$:])| (?:[!=]==?|[=<>?:]|&&|\|\|) |[,;] | (?=[({])/g;
 
-/** The same program in fewer bytes, line for line. Messages, fields and the texts of errors keep their names. */
+/** The statements with which `toObject` converts an unsigned 64-bit field, and those that give it its default. */
+const LONG_STATEMENTS = {
+  longValue:
+    /if\(typeof \$B!=="undefined"&&P\.longs===\$B\)\nO\.(\w+)=typeof M\.\1==="number".*,true\)\.toBigInt\(\);\nelse if.*\n.*\nelse\n.*/g,
+  longDefault: /if\(\$u\.Long\)\{\nlet long=new \$u\.Long\(0,0,true\);\nO\.(\w+)=.*\n\} else\n.*/g,
+};
+
+/** Such statements differ only in the name of the field, so the first of them becomes a function that all call. */
+function withStatementsShared(code) {
+  const functions = new Map();
+  let shared = code;
+  for (const [name, pattern] of Object.entries(LONG_STATEMENTS))
+    shared = shared.replace(pattern, (text, field) => {
+      const body = text.replace(new RegExp(`\\b([MO])\\.${field}\\b`, "g"), "$1[key]");
+      if (!functions.has(name)) functions.set(name, body);
+      return functions.get(name) === body ? `${name}(O,M,"${field}",P);` : text;
+    });
+  return shared + [...functions].map(([name, body]) => `\nfunction ${name}(O,M,key,P){\n${body}\n}`).join("");
+}
+
+/** The same program in fewer bytes. Messages, fields and the texts of errors keep their names. */
 export function shorten(code) {
   const short = code.replace(TOKEN, (token) => {
     if (token.startsWith("$root.")) return "v1.";
@@ -40,5 +60,5 @@ export function shorten(code) {
     if (token.startsWith('"')) return token;
     return Object.hasOwn(LOCALS, token) ? LOCALS[token] : token.trim();
   });
-  return `const H=Object.hasOwnProperty;${short}`;
+  return `const H=Object.hasOwnProperty;${withStatementsShared(short)}`;
 }

@@ -1,6 +1,7 @@
 /** The services that gRPC defines for every server: health and reflection. */
+import { brotliDecompressSync } from "node:zlib";
 import type { MethodDefinition, ServiceDefinition } from "@grpc/grpc-js";
-import { descriptorsJson } from "../gen/descriptors.js";
+import { packedDescriptors } from "../gen/descriptors.js";
 import { grpc } from "../gen/grpc.js";
 import { bounded } from "./bounded-decode.js";
 import { asBuffer } from "./same-bytes.js";
@@ -20,7 +21,12 @@ export interface ProtoFile {
 
 let files: readonly ProtoFile[] | undefined;
 
-export const protoFiles = (): readonly ProtoFile[] => (files ??= JSON.parse(descriptorsJson) as ProtoFile[]);
+export function protoFiles(): readonly ProtoFile[] {
+  files ??= JSON.parse(
+    brotliDecompressSync(Buffer.from(packedDescriptors, "base64")).toString(),
+  ) as ProtoFile[];
+  return files;
+}
 
 interface Codec {
   encode(message: never): { finish(): Uint8Array };
