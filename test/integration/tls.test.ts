@@ -135,17 +135,22 @@ describe("a cluster with TLS", function () {
     const network = new GrpcClientNetwork(processRuntime().clock, clientSecurity(pem(alice)));
     const watched: string[] = [];
     try {
-      let frames = 0;
-      const onMessage = ({ events }: v1.IWatchResponse) => {
-        frames++;
+      let fromRevision = 0;
+      const onMessage = ({ events, progressRevision }: v1.IWatchResponse) => {
+        fromRevision = progressRevision || fromRevision;
         watched.push(
           ...(events ?? []).map(
             (event) => `${event.text} ${event.effect?.key} ${event.operation?.items?.[0]?.key}`,
           ),
         );
       };
-      network.openWatch(nodes[0] ?? "", {}, { onMessage, onClosed() {} });
-      await until("the watch stands", 60_000, () => frames > 0);
+      let ended = "";
+      // A node ends its watches during a long election, and a watcher then goes on from its revision.
+      const watch = () => network.openWatch(nodes[0] ?? "", { fromRevision }, { onMessage, onClosed });
+      const onClosed = (reason: string): unknown =>
+        reason.includes("NO_QUORUM") ? watch() : (ended = reason);
+      watch();
+      await until("the watch stands", 60_000, () => fromRevision > 0);
       const [owner, peer, stranger] = [
         server("mail-a", "mail"),
         server("mail-b", "mail"),
@@ -160,9 +165,10 @@ describe("a cluster with TLS", function () {
       await assert.rejects(server("intruder", "mail").register(), denied);
       await assert.rejects(server("mail-a", "web").register(), denied);
       await stranger.claim("public-name", Buffer.of());
-      await until("the watch has the last event", 60_000, () =>
-        watched.some((text) => text.includes("public-name")),
-      );
+      await until("the watch has the last event", 60_000, () => {
+        assert.equal(ended, "");
+        return watched.some((text) => text.includes("public-name"));
+      });
       assert.deepEqual(
         watched.filter((text) => text.includes("secret")),
         [],
