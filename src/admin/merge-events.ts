@@ -68,7 +68,8 @@ export function keyOf(row: EventRow): string {
   // A record has no place among the events of its revision.
   if (row.subject === FROM_RECORD) return `${FROM_RECORD} ${row.revision}`;
   const { revision, ordinal, kind, node, session, handle } = row;
-  const local = row.seenBy.length > 0 ? `${row.clusterTimeMs} ${row.text}` : "";
+  // Without a quorum the revision and the cluster time stand still, while a node can lose and regain its lease many times.
+  const local = row.seenBy.length > 0 ? `${row.clusterTimeMs} ${row.time} ${row.text}` : "";
   return [revision, ordinal, kind, node, session, handle, local].join(" ");
 }
 

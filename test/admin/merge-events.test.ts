@@ -43,6 +43,12 @@ describe("events of several nodes as one list", () => {
     ]);
   });
 
+  it("keeps an event that a node repeats while the revision and the cluster time stand still", () => {
+    const kinds = ["lease-held", "lease-lost", "lease-held"];
+    const rows = kinds.map((kind, i) => seen("n1", 3, kind, { wallMs: 1_000 * (i + 1) }));
+    assert.deepEqual(shown(merge([rows, rows])), ["3 lease-held n1", "3 lease-lost n1", "3 lease-held n1"]);
+  });
+
   it("tells a change of leader once, with everybody who saw it", () => {
     const text = "n2 leads in term 3";
     const rows = merge([
