@@ -268,6 +268,19 @@ for (const page of pagesOf(root)) {
     problems.push(`${page}:${line}: longer than ${COLUMNS} columns; run node scripts/wrap-prose.mjs ${page}`);
 }
 
+/** A guide shows one path through a task. The manual has no limit in total, so details move to the reference. */
+const GUIDE_WORDS_MAX = 1_200;
+const GUIDES = /^docs\/(start\.md|operating\/|clients\/|coding\/(?!library\.md|resume-keys\.md))/;
+
+for (const page of pagesOf(root).filter((name) => GUIDES.test(name))) {
+  const pieces = readFileSync(join(root, page), "utf8").split(/\s+/);
+  const words = pieces.filter((piece) => /\w/.test(piece)).length;
+  if (words > GUIDE_WORDS_MAX)
+    problems.push(
+      `${page}: ${words} words, and a guide has at most ${GUIDE_WORDS_MAX}; move details to docs/reference`,
+    );
+}
+
 /** Words that no identifier and no file name has, and the term to write instead. */
 const INVENTED_WORDS = [
   [/^doors?$/i, "listener"],
@@ -309,7 +322,7 @@ for (const top of ["src", "test", "bench"].filter((name) => readdirSync(root).in
 
 /** Ways to seed a random test that the soak cannot change, or that no run can repeat. */
 const OWN_SEED =
-  /\bSEED"?\]? (\?\?|\|\|)|\bSEED = \d|\bseed: [\d_]+, numRuns|\blet seed = \d| = (new Prng\(\[|Prng\.fromSeed\()\d|\bMath\.random\(/;
+  /\bSEED"?\]? (\?\?|\|\|)|\bSEED = \d|\bseed: [\d_]+, numRuns|\blet seed = \d| = (new Prng\(\[|Prng\.fromSeed\()(?![^;]*(seed|SEED))|\bMath\.random\(/;
 /** The simulator's tests list seeds that reach rare situations; `make sim` tries new ones. The runner's tests quote this rule. */
 const MAY_SEED = /^test\/(soak\.ts|simulation\/|testing\/|runner\/)/;
 

@@ -103,6 +103,21 @@ describe("the house rules", () => {
     );
   });
 
+  it("allow a guide 1,200 words, and the reference any number", () => {
+    const page = (words: number) => `| --- |\n${"- word\n".repeat(words)}`;
+    const problems = problemsOf({
+      "../docs/clients/full.md": page(1_200),
+      "../docs/coding/library.md": page(1_201),
+      "../docs/coding/long.md": page(1_201),
+      "../docs/operating/long.md": page(1_201),
+      "../docs/reference/long.md": page(1_201),
+    });
+    assert.deepEqual(problems.map((line) => line.replace(/,.*/, "")).sort(), [
+      "docs/coding/long.md: 1201 words",
+      "docs/operating/long.md: 1201 words",
+    ]);
+  });
+
   it("keep the keyword `optional` out of the contracts", () => {
     const problems = problemsOf({
       "a.ts": "",
@@ -148,6 +163,7 @@ describe("the house rules", () => {
       'const seed = Number(process.env["SEED"] ?? 1);',
       "const options = { seed: 1, numRuns: 5 };",
       "const random = new Prng([1, 2, 3, 4]);",
+      "const random = new Prng([count, 2, 3, 4]);",
       "for (let seed = 1; seed < 9; seed++) run(seed);",
       "fc.assert(property);",
     ];

@@ -10,6 +10,7 @@ import {
   STATUS_OBJECT_PATH_SYNTAX_BAD,
 } from "../../../src/protocols/smb/wire/status.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
+import { seedOr } from "../../soak.js";
 import { quiet } from "../../filenode/world.js";
 import { fixed, SmbClient } from "./client.js";
 import {
@@ -34,7 +35,7 @@ const OPEN = { disposition: 1, access: MAY_DELETE };
 
 /** Different names that POSIX storage may have. */
 function oddNames(count: number, lengthMax: number): string[] {
-  const random = new Prng([count, 2, 3, 4]);
+  const random = new Prng([seedOr(count), 2, 3, 4]);
   const names = new Set<string>();
   while (names.size < count) {
     const name = Array.from(
