@@ -1,7 +1,7 @@
 import type { Lag, Replica } from "../replica/index.js";
 import { v1 } from "../wire/index.js";
 
-/** It is added to one lease, so that a node which is dead or paused loses its lease first, and leadership has time to move. */
+/** A node may lag for one lease plus this time. So a dead or paused node loses its lease first, and leadership has time to move. */
 const LAG_TIMEOUT_MS = 2_000;
 
 const CAUSES: Record<NonNullable<Lag["fault"]>, string> = {

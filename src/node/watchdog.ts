@@ -28,7 +28,7 @@ export function watchdogClient(config: NodeConfig, replica: Replica, random: Ran
   const word = (): NodeWord => ({
     node: config.name,
     secret: Buffer.from(secret).toString("hex"),
-    // That of this very process ends with it.
+    // This node's own coordinator is left out: it dies with the process.
     coordinators: [...replica.state.members()]
       .filter(({ learner, name }) => !learner && name !== config.name)
       .map(({ grpcAddress }) => grpcAddress),

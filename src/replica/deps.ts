@@ -93,7 +93,7 @@ export interface ReplicaDeps {
   /** Called once; the events may come from then on. What members say at each handshake goes through `introductions`. */
   readonly createTransport: (events: PeerEvents, introductions: Introductions) => Transport;
   readonly createStateMachine: () => StateMachine;
-  /** The state was loaded, and the member takes part from the next step on: the moment to hold the loop for once. */
+  /** Called when the state is loaded, before the member joins Raft. Blocking work, such as a full GC, is safe here. */
   readonly onLoaded?: () => void;
   /** Called at each tick of the member's clock, with how late that came: so late runs the event loop. */
   readonly onTick?: (lateMs: number) => void;
