@@ -1,7 +1,7 @@
 import type { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
 import { idKey } from "../ids.js";
-import { insist } from "../sessions/endings.js";
+import { retryUntilDecided } from "../sessions/endings.js";
 import type { OpenHandle, OwnedSession } from "../sessions/sessions.js";
 import { modeOf } from "./policy.js";
 
@@ -10,7 +10,7 @@ export async function releaseSole(core: NodeCore, { id, sessionId }: v1.IHandleR
   const session = core.sessions.get(sessionId ?? 0);
   // Its next owner closes the handle.
   if (session === undefined) return;
-  await insist(core, release(session, id));
+  await retryUntilDecided(core, release(session, id));
 }
 
 /** Releases the session's own sole handle of a file in the entry of its next command, which would otherwise wait for a recall. */

@@ -5,7 +5,7 @@ import { effectName, ensureEffectsDirectory, removeIfThere, statIfThere, unless 
 import { isSpecial } from "../../vfs/special-files.js";
 
 /** The temporary name for what will be at `path`: beside it, hidden from clients and reserved. */
-export function birthplace(path: string, own: string): string {
+export function temporaryPathBeside(path: string, own: string): string {
   const parent = parentOf(path);
   return `${parent === "" ? "" : `${parent}/`}${RESERVED_PREFIX}-${baseName(own)}`;
 }
@@ -22,7 +22,7 @@ export async function makeAsIn(
   directoryMode?: number,
 ): Promise<void> {
   if ((await vfs.stat(own)) !== null) return;
-  const made = birthplace(path, own);
+  const made = temporaryPathBeside(path, own);
   const make =
     kind === "directory"
       ? vfs.makeDirectory(made, directoryMode)
@@ -84,7 +84,7 @@ export async function dropInodeRecord(vfs: Vfs, path: string, stat: VfsStat): Pr
 
 /** Removes the name that an operation has beside `path`, if it is there. No sweep goes there. */
 export async function removeBeside(vfs: Vfs, path: string, own: string): Promise<void> {
-  const beside = birthplace(path, own);
+  const beside = temporaryPathBeside(path, own);
   const stat = await statIfThere(vfs, beside);
   if (stat === null) return;
   await dropInodeRecord(vfs, beside, stat);

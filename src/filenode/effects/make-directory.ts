@@ -4,7 +4,7 @@ import type { Vfs } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
 import { EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
 import { attributesOfNew } from "./attributes.js";
-import { birthplace, makeAsIn } from "./birth.js";
+import { temporaryPathBeside, makeAsIn } from "./birth.js";
 import {
   collision,
   effectName,
@@ -34,7 +34,7 @@ export async function makeDirectory(vfs: Vfs, effect: Effect): Promise<EffectOut
   if (noted !== "" && standing?.fileId === noted) return named(vfs, effect, noted);
   if (noted !== "" && (await vfs.stat(own)) === null) return done(noted);
   if (standing !== null) {
-    for (const left of [own, birthplace(effect.path, own)]) await removeDirectoryTree(vfs, left);
+    for (const left of [own, temporaryPathBeside(effect.path, own)]) await removeDirectoryTree(vfs, left);
     throw collision(effect.path);
   }
   await (effect.description.length > 0

@@ -5,7 +5,7 @@ import type { Vfs, VfsAttributes } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
 import { EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
 import { labelsOf, timesOf } from "./attributes.js";
-import { birthplace } from "./birth.js";
+import { temporaryPathBeside } from "./birth.js";
 import { effectName, ensureEffectsDirectory, removeIfThere, unless } from "../../vfs/names.js";
 import { type Effect, type EffectOutcome, type EffectRun, outcomeClassOf, TakenBack } from "./outcome.js";
 import { attributesOf, putOver, syncPlaces } from "./put.js";
@@ -83,7 +83,7 @@ function changed({ path }: Effect): HoldfastError {
  * is complete.
  */
 async function make(vfs: Vfs, effect: Effect, own: string, content: Uint8Array | undefined): Promise<string> {
-  const made = birthplace(effect.path, own);
+  const made = temporaryPathBeside(effect.path, own);
   if (content === undefined) {
     await removeIfThere(vfs, made);
     await vfs.syncDirectory(parentOf(made));

@@ -5,7 +5,7 @@ import { EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
 import { removeOwnerRecord } from "../../vfs/owner-records.js";
 import { unindex } from "../files/directory-index.js";
 import {
-  birthplace,
+  temporaryPathBeside,
   dropInodeRecord,
   graveOf,
   mayHaveOwnerRecord,
@@ -43,7 +43,7 @@ function isMeant({ fileId }: Effect, stat: VfsStat): boolean {
 }
 
 async function deleteFile(vfs: Vfs, effect: Effect): Promise<void> {
-  const beside = birthplace(effect.path, graveOf(effect.id));
+  const beside = temporaryPathBeside(effect.path, graveOf(effect.id));
   // A new name may need free space, and on a full share users delete to get some.
   if (!(await unless(ErrorCode.DISK_FULL, vfs.rename(effect.path, beside)))) return vfs.unlink(effect.path);
   crashPoint("delete.moved");
@@ -59,5 +59,5 @@ async function deleteFile(vfs: Vfs, effect: Effect): Promise<void> {
   const lost = `${EFFECTS_DIRECTORY}/lost-${effect.id}`;
   await ensureEffectsDirectory(vfs);
   if (!(await unless(ErrorCode.NOT_SAME_DEVICE, vfs.rename(beside, lost))))
-    await vfs.rename(beside, birthplace(effect.path, lost));
+    await vfs.rename(beside, temporaryPathBeside(effect.path, lost));
 }

@@ -6,7 +6,7 @@ import { removeOwnerRecord, withOwnerRecordAt } from "../../vfs/owner-records.js
 import type { OwnedStat } from "../../vfs/permissions.js";
 import { reindex, unindex } from "../files/directory-index.js";
 import {
-  birthplace,
+  temporaryPathBeside,
   graveOf,
   isLastSpecialName,
   mayHaveOwnerRecord,
@@ -98,7 +98,7 @@ async function moveTo(vfs: Vfs, effect: Effect, source: OwnedStat, target: VfsSt
 
 /** A hidden name keeps the inode of the replaced file until its inode record is gone. The rename does not depend on that name. */
 async function replaceSpecial(vfs: Vfs, { id, path, targetPath }: Effect): Promise<void> {
-  await vfs.link(targetPath, birthplace(targetPath, graveOf(id))).catch((error: unknown) => {
+  await vfs.link(targetPath, temporaryPathBeside(targetPath, graveOf(id))).catch((error: unknown) => {
     if (outcomeClassOf(error) !== "recorded") throw error;
   });
   try {
@@ -115,7 +115,7 @@ async function replaceSpecial(vfs: Vfs, { id, path, targetPath }: Effect): Promi
  */
 async function checkSameRealm(vfs: Vfs, effect: Effect): Promise<void> {
   const spare = graveOf(effect.id);
-  const [from, to] = [birthplace(effect.path, spare), birthplace(effect.targetPath, spare)];
+  const [from, to] = [temporaryPathBeside(effect.path, spare), temporaryPathBeside(effect.targetPath, spare)];
   try {
     await unless(ErrorCode.OBJECT_NAME_COLLISION, vfs.link(effect.path, from));
     await vfs.rename(from, to);

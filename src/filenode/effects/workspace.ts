@@ -11,7 +11,7 @@ import { createHash } from "node:crypto";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { Vfs } from "../../vfs/api.js";
 import { baseName, EFFECTS_DIRECTORY, isNodeDirectory, parentOf } from "../../vfs/paths.js";
-import { birthplace } from "./birth.js";
+import { temporaryPathBeside } from "./birth.js";
 import { syncFile } from "./create.js";
 import {
   ensureEffectsDirectory,
@@ -223,7 +223,10 @@ async function removeForGood(vfs: Vfs, paths: readonly string[]): Promise<void> 
 
 /** `inherited`: a former owner may have removed a probe, and died before its fsync. */
 export async function removeStrays(share: Vfs, work: Work, inherited: boolean): Promise<void> {
-  await removeForGood(share, [...work.names.map((name) => birthplace(work.path, name)), ...probesOf(work)]);
+  await removeForGood(share, [
+    ...work.names.map((name) => temporaryPathBeside(work.path, name)),
+    ...probesOf(work),
+  ]);
   if (inherited) for (const directory of ancestors(work.path)) await share.syncDirectory(directory);
 }
 
@@ -232,7 +235,7 @@ function probesOf(work: Work): string[] {
 }
 
 function probeIn(directory: string, { names, input }: Work): string {
-  return birthplace(`${directory}/x`, `${baseName(names[0] ?? input ?? "")}.probe`);
+  return temporaryPathBeside(`${directory}/x`, `${baseName(names[0] ?? input ?? "")}.probe`);
 }
 
 /** No call names a realm on every file system. So an empty file finds the highest directory that it can be renamed into. */

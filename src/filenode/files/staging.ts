@@ -3,7 +3,7 @@ import type { v1 } from "../../wire/index.js";
 import { SharedRuns } from "../../runtime/shared-runs.js";
 import type { Vfs, VfsFile } from "../../vfs/api.js";
 import { msOf } from "../effects/attributes.js";
-import { birthplace, makeAsIn } from "../effects/birth.js";
+import { temporaryPathBeside, makeAsIn } from "../effects/birth.js";
 import {
   ensureEffectsDirectory,
   removeTemporary,
@@ -79,7 +79,7 @@ export class Staging {
     mode?: number,
   ): Promise<void> {
     const name = stagedName(session.id, staged);
-    const made = birthplace(path, name);
+    const made = temporaryPathBeside(path, name);
     (session.stagedIn ??= new Set()).add(share);
     await ensureEffectsDirectory(vfs);
     // Of an earlier try.

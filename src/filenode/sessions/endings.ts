@@ -33,7 +33,7 @@ export async function sessionEnding(core: NodeCore, event: v1.IEvent): Promise<v
     node: core.node,
     nodeIncarnation: record.ownerIncarnation ?? 0,
   };
-  await insist(core, { disconnectSession: { fence, connection } });
+  await retryUntilDecided(core, { disconnectSession: { fence, connection } });
 }
 
 /**
@@ -66,7 +66,7 @@ export async function handleClosing(core: NodeCore, event: v1.IEvent): Promise<v
     // Its client has not reconnected it here, and will not.
     const key = idKey(event.handleId);
     session.closesInFlight.add(key);
-    await insist(core, { closeHandle: command }).finally(() => session.closesInFlight.delete(key));
+    await retryUntilDecided(core, { closeHandle: command }).finally(() => session.closesInFlight.delete(key));
   } else await closeForced(core, handle, command);
 }
 
@@ -76,7 +76,7 @@ async function closeForced(core: NodeCore, handle: OpenHandle, command: v1.IClos
   handle.openFile.barrier.changed();
   try {
     await handle.running.drained();
-    await insist(core, { closeHandle: { ...command, unmodified: handle.unmodified } });
+    await retryUntilDecided(core, { closeHandle: { ...command, unmodified: handle.unmodified } });
   } finally {
     handle.closing -= 1;
     handle.forced = false;
@@ -84,7 +84,7 @@ async function closeForced(core: NodeCore, handle: OpenHandle, command: v1.IClos
 }
 
 /** Executes a command until its outcome is known: others wait for it, and no client repeats it. */
-export async function insist(core: NodeCore, command: v1.ICommand): Promise<void> {
+export async function retryUntilDecided(core: NodeCore, command: v1.ICommand): Promise<void> {
   while (!core.stopping) {
     try {
       await core.execute(command);

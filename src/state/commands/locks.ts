@@ -5,7 +5,7 @@ import { enterSession, checkNode, unknownHandle } from "../steps/fence.js";
 import { cancelIdentity, lockIdentity } from "../steps/identity.js";
 import {
   attemptLock,
-  bucketResponses,
+  checkLockSequence,
   lockProblem,
   lockResult,
   nodePrepared,
@@ -46,7 +46,7 @@ function lockOnce(
   const elements = command.elements;
   const problem = lockProblem(handle, elements) ?? posixLockProblem(tx, handle, command);
   if (problem !== null) return problem;
-  if (bucketResponses(tx, handle, command)) return lockResult(tx, handle, command, true);
+  if (checkLockSequence(tx, handle, command)) return lockResult(tx, handle, command, true);
   supersedeParked(tx, handle, command);
   if (elements[0]?.unlock) return unlock(tx, handle, command);
   return attemptLock(tx, { session, handle, command, digest, parked: null });

@@ -58,9 +58,9 @@ export function lockProblem(
 
 /**
  * The lock sequence bucket: the same number again is answered with success and nothing is done; another number makes the
- * bucket invalid until the request has succeeded, so that the repeat of a failed one runs (semantics.md B3).
+ * bucket invalid until the request has succeeded, so that the repeat of a failed one runs (semantics.md B3). True for a repeat.
  */
-export function bucketResponses(tx: Tx, handle: HandleRow, command: Decoded<v1.ILock>): boolean {
+export function checkLockSequence(tx: Tx, handle: HandleRow, command: Decoded<v1.ILock>): boolean {
   if (!hasBucket(tx, handle, command)) return false;
   const index = command.sequenceIndex;
   const there = handle.buckets.find((bucket) => (bucket.index ?? 0) === index);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { Vfs } from "../../../src/vfs/api.js";
 import type { MemoryInode, MemoryShare } from "../../../src/testing/memory/memory-share.js";
-import { birthplace } from "../../../src/filenode/effects/birth.js";
+import { temporaryPathBeside } from "../../../src/filenode/effects/birth.js";
 import { digestOf } from "../../../src/filenode/effects/append.js";
 import { ensureEffectsDirectory, stagedName } from "../../../src/vfs/names.js";
 import { cleanEffect, resolveEffect } from "../../../src/filenode/effects/index.js";
@@ -345,7 +345,7 @@ export async function checkOnce(
     ...Object.keys(operation.after).filter((path) => operation.after[path] === null),
   ])
     assert.equal(
-      await vfs.stat(birthplace(directory === "" ? "x" : `${directory}/x`, "e7")).catch(() => null),
+      await vfs.stat(temporaryPathBeside(directory === "" ? "x" : `${directory}/x`, "e7")).catch(() => null),
       null,
       where,
     );
