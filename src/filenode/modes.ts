@@ -114,6 +114,8 @@ export class ModePermissions implements Permissions {
    * unless a trusted client's kernel has come that way and holds the filehandle. `known`: the caller's own stat of the directory.
    */
   async checkSearch(directory: string, root: Vfs, known?: VfsStat): Promise<void> {
+    // Root may search every directory, so none is read.
+    if (rules.isRoot(this.who)) return;
     const last = await this.directoryAt(directory, known);
     const names = directory === "" || this.authSys?.isTrusted ? [] : directory.split("/");
     const opened: OpenDirectory[] = [];
@@ -208,6 +210,7 @@ export class ModePermissions implements Permissions {
   private async refusalToRemove(path: string, inode: Inode): Promise<Refusal> {
     const file = fileOfStream(path) ?? path;
     if (file === "" || isRemoved(file)) return "EACCES";
+    if (rules.isRoot(this.who)) return null;
     return rules.refusalToRemove(this.who, await this.directoryAt(parentOf(file)), inode);
   }
 

@@ -42,7 +42,7 @@ export const S_ISVTX = 0o1000;
 export const PERMISSIONS = 0o777;
 const EXECUTE_BITS = 0o111;
 
-const isRoot = ({ uid }: Credentials) => uid === 0;
+export const isRoot = ({ uid }: Credentials): boolean => uid === 0;
 const isInGroup = ({ gid, gids }: Credentials, group: number) => gid === group || gids.includes(group);
 
 export function isOwnerOrRoot(who: Credentials, inode: Labels): boolean {

@@ -20,6 +20,7 @@ const ID_BYTES = 16;
 const SHARED = ".shared";
 /** Stands for the id of a file without streams: nothing is stored there. */
 const NO_ID = "none";
+const NO_NAMES = { names: [], more: false };
 
 /** `posix` is the share under `vfs`. Without `random` it is read-only, and no id is assigned. */
 export async function withStreams(vfs: Vfs, posix: PosixVfs, random: Random | null): Promise<Vfs> {
@@ -59,8 +60,14 @@ function streamsVfs(vfs: Vfs, store: StreamStore): Vfs {
           : await vfs.stat(file, { posix: !!options?.posix });
       return stat && ofFile ? asStreamOf(ofFile, stat) : stat;
     },
-    list: (path, after, limit, options) =>
-      orEmpty(path, routed.list(path, after, limit, options), { names: [], more: false }),
+    list(path, after, limit, options) {
+      if (!isRouted(path)) return vfs.list(path, after, limit, options);
+      // Most files have no streams, and the storage need not be asked for them.
+      const list = route(path, "lookup", async (there, stored) =>
+        stored === directoryOf(NO_ID) ? NO_NAMES : there.list(stored, after, limit, options),
+      );
+      return orEmpty(path, list, NO_NAMES);
+    },
     async *names(path, options) {
       try {
         yield* routed.names(path, options);

@@ -5,7 +5,7 @@ import { limits } from "../../wire/limits.js";
 import type { VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
 import { ALL_PARTS } from "../../acl/descriptor.js";
-import { streamsDirectory } from "../../wire/paths.js";
+import { isInSnapshot, streamsDirectory } from "../../wire/paths.js";
 import { aclsIn, checkStillReadable, wasAuthorized } from "../authorize.js";
 import type { Resolved } from "../resolution.js";
 import { resolve, resolveShare } from "../resolve.js";
@@ -104,9 +104,11 @@ async function fetchOne(core: NodeCore, resolved: Resolved, bytesMax: number): P
     const info = fileInfo(path, before);
     const read = { share, path, fileId: before.fileId, shareMode: {} };
     if (before.size > bytesMax || !(await mayReadUnlogged(core, read, false))) return { info };
-    await checkStillReadable(resolved, before);
+    // Neither the mode nor the content of a file in a snapshot can change.
+    const isFixed = isInSnapshot(path);
+    if (!isFixed) await checkStillReadable(resolved, before);
     const content = await file.read(0, before.size);
-    const isOneVersion = content.length === before.size && isSame(before, await file.stat());
+    const isOneVersion = content.length === before.size && (isFixed || isSame(before, await file.stat()));
     return isOneVersion ? { info, whole: true, content } : { info };
   } finally {
     await file.close();
