@@ -80,7 +80,7 @@ export const CONDITIONS = {
   SHARE_CHECKING: row("error", "A node checks a share's storage before it serves it. That normally takes a moment.", "wait"),
   SHARE_NOT_SERVED: row("error", "A node does not serve a share, because its storage or its definition is unusable there.", "repair what the message names; the share returns by itself"),
   SHARE_WITHHELD: row("error", "A share is closed to all clients, because its files may have lost their modes or ACLs.", "holdfast shares list"),
-  SHARE_SETTINGS_CONFLICT: row("error", "A node that started later has other settings for a share, and those are in force.", "make the configurations the same, and restart the nodes"),
+  SHARE_SETTINGS_CONFLICT: row("error", "A node that started later has other settings for a share, and those are in force.", "compare holdfast shares list -o yaml at each node"),
   STORAGE_STALLED: row("error", "A share's storage hangs or fails at a node.", "check the storage and its mount"),
   STORAGE_INCOHERENT: row("error", "A mount caches, or numbers files differently, so several nodes cannot safely serve it together.", "mount it as the message says"),
   STORAGE_NOT_SHARED: row("error", "Nodes serve one share from directories in which they do not see each other.", "mount the same storage at all nodes"),

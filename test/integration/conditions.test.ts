@@ -108,14 +108,25 @@ describe("a condition is in status, its JSON, the console, the events and the me
     cluster.signal("n3", "SIGHUP");
   }
 
+  async function restart(file: string, text: string): Promise<void> {
+    await cluster.kill("n3", "SIGTERM");
+    writeFileSync(file, text);
+    cluster.startNode("n3");
+    await cluster.untilReady();
+  }
+
   /** n3 gets other settings, or its first share does. */
-  const configured = (top: object, share: object = {}) => ({
+  const configured = (
+    top: object,
+    share: object = {},
+    apply: (file: string, text: string) => unknown = rewrite,
+  ) => ({
     begin() {
       const settings = parse(configs.get("n3") ?? "");
       Object.assign(settings.shares[0], share);
-      rewrite(cluster.node("n3").config, stringify({ ...settings, ...top }));
+      return apply(cluster.node("n3").config, stringify({ ...settings, ...top }));
     },
-    end: () => rewrite(cluster.node("n3").config, configs.get("n3") ?? ""),
+    end: () => apply(cluster.node("n3").config, configs.get("n3") ?? ""),
   });
   const users = (text: string) => ({
     begin: () => rewrite(path("n3.users"), text),
@@ -148,6 +159,16 @@ describe("a condition is in status, its JSON, the console, the events and the me
       what: "an unknown user",
       brings: { ACCOUNT_DOUBTFUL: "share/demo" },
       ...configured({}, { users: ["user:carl"] }),
+    },
+    {
+      what: "an NFS export at one node, which does not listen for NFS",
+      brings: { EXPORT_DOUBTFUL: "share/demo" },
+      ...configured({}, { nfs: [{ from: "127.0.0.0/8", as: "user:anna" }] }),
+    },
+    {
+      what: "a share that is not continuously available at one node",
+      brings: { SHARES_DIFFER: "cluster", SHARE_SETTINGS_CONFLICT: "share/demo" },
+      ...configured({}, { continuouslyAvailable: false }, restart),
     },
     {
       what: "another address of a member",
