@@ -128,6 +128,10 @@ class CephFence implements StorageFence {
     if (address !== undefined) void this.markDown?.leaveMonitor(address);
   }
 
+  hostOf(identity: string): string {
+    return endpointOf(IDENTITY.exec(identity)?.[4] ?? "").host;
+  }
+
   async evict(identities: readonly string[]): Promise<string> {
     const clients = await Promise.all(identities.map((identity) => this.client(identity)));
     // Without an address or a session there is nothing to act on: it was unmounted, or the MDS has evicted it.

@@ -6,14 +6,26 @@ import { type Condition, condition, ofNode } from "../wire/conditions.js";
 import { evictionReason, isEviction } from "../wire/stored-texts.js";
 
 /** The label in which a node registers its mounts of a share, separated by blanks. */
-export function labelOf({ kind }: StorageFence, share: string): string {
+export function labelOf({ kind }: Pick<StorageFence, "kind">, share: string): string {
   return `fence.${kind}.${share}`;
+}
+
+/** The mounts that a node has registered. That of a share which it has suspended counts too: it can still write. */
+export function mountsOf(storage: Pick<StorageFence, "kind">, record: v1.INodeRecord | undefined): string[] {
+  const labels = Object.entries(record?.labels ?? {}).filter(([key]) => key.startsWith(labelOf(storage, "")));
+  return [...new Set(labels.flatMap(([, mounts]) => mounts.split(" ")))].filter((mount) => mount !== "");
 }
 
 /** The failovers in which a node's mounts were evicted, the latest first. */
 export function evictionsOf(state: StateView, node: string): v1.IFailoverRecord[] {
   const evictions = [...state.failovers()].filter((record) => record.from === node && isEviction(record));
   return evictions.sort((a, b) => b.id - a.id);
+}
+
+/** Whether an eviction is the latest thing that has happened to a node. */
+export function wasEvicted(state: StateView, node: string): boolean {
+  const [latest] = evictionsOf(state, node);
+  return latest !== undefined && latest.revision === state.node(node)?.changedRevision;
 }
 
 /** The leader's side of a built-in fence: it evicts what a node has registered, and nothing else. */
@@ -60,9 +72,9 @@ export class Evictions {
   conditions(): Condition[] {
     if (this.storage.readmit === undefined) return [];
     return [...this.state().nodes()]
-      .filter(({ name, status, incarnation, changedRevision }) => {
+      .filter(({ name, status, incarnation }) => {
         if (status !== v1.NodeStatus.NODE_DOWN || this.readmitted.get(name) === incarnation) return false;
-        return evictionsOf(this.state(), name)[0]?.revision === changedRevision;
+        return wasEvicted(this.state(), name);
       })
       .map(({ name }) =>
         condition(
@@ -75,10 +87,6 @@ export class Evictions {
   }
 
   private identities(node: string): string[] {
-    const record = this.state().node(node);
-    const labels = (record?.shares ?? []).map(
-      (share) => record?.labels?.[labelOf(this.storage, share)] ?? "",
-    );
-    return [...new Set(labels.flatMap((label) => label.split(" ")))].filter((identity) => identity !== "");
+    return mountsOf(this.storage, this.state().node(node));
   }
 }

@@ -35,11 +35,15 @@ const AFTER_WARNING_MS = 60_000;
 /** Storage on the cluster's hosts may lose a standby or gain a client at any time. */
 const AFTER_NOTE_MS = 600_000;
 
-/** A container cannot mount. Kubernetes, podman and deploy/Dockerfile set these variables; a service of systemd has neither. */
+/** Kubernetes, podman and deploy/Dockerfile set these variables; a service of systemd has neither. */
+export const isInContainer = (env: NodeJS.ProcessEnv): boolean =>
+  Boolean(env["KUBERNETES_SERVICE_HOST"] || env["container"]);
+
+/** A container cannot mount. */
 function containerCure(node: string, env: NodeJS.ProcessEnv): string | null {
   if (env["KUBERNETES_SERVICE_HOST"])
     return `delete the pod of ${node}, and every other pod on its host that uses the volume: a restarted container gets the same mount`;
-  if (env["container"])
+  if (isInContainer(env))
     return `stop the containers of ${node} and its watchdog, mount the storage again on their host, and start them`;
   return null;
 }

@@ -24,6 +24,8 @@ export interface StorageFence {
   start?(env: MarkDownEnv): void;
   /** Called on each surviving host when the leader begins to evict these mounts. */
   evictionBegan?(identities: readonly string[]): void;
+  /** The IP address from which a mount reaches the storage; empty if its identity does not tell. */
+  hostOf?(identity: string): string;
   /** For a fence that would keep the host's next mount out as well. */
   readonly readmit?: (identities: readonly string[]) => Promise<void>;
   /** For a storage that distinguishes the mounts of one host: what a host may do to its own. */

@@ -8,12 +8,13 @@ import { fenceCommand } from "../fence/command.js";
 import { hostsOf, mountOf, storageFenceOf, wantsRemounts } from "./configured-fence.js";
 import { Evictions } from "../fence/evictions.js";
 import { Launcher } from "../fence/launcher.js";
-import { OwnMounts } from "../fence/own-mounts.js";
+import { isInContainer, OwnMounts } from "../fence/own-mounts.js";
 import { closeMonitorConnections } from "../fence/monitor-connections.js";
 import { configuredMountPoint, HostMountPoint, remountProblem } from "../fence/mount-point.js";
 import { Remounts } from "../fence/remounts.js";
 import { restReason } from "../fence/rest.js";
 import { isSilent } from "../fence/silence.js";
+import { SilentHosts } from "../fence/silent-hosts.js";
 import type { StorageFence } from "../fence/storage-fence.js";
 import { sleep } from "../runtime/wait.js";
 import { type Condition, conditionIf } from "../wire/conditions.js";
@@ -51,6 +52,7 @@ export class NodeFence {
   private readonly evictions: Evictions | null;
   private readonly mounts: OwnMounts | null;
   private readonly storage: StorageFence | null;
+  private readonly silentHosts: SilentHosts | null;
   /** Null on a host that does not mount its storage again. */
   private automatic: { readonly point: string; readonly remounts: Remounts } | null = null;
   private remountWarning = "";
@@ -70,6 +72,11 @@ export class NodeFence {
     const serving = () => selfFence.serving;
     this.selfFence = selfFence;
     this.evictions = storage && new Evictions(storage, () => replica.state);
+    // A container's address falls silent when its node stops, although its host and the mount live.
+    this.silentHosts =
+      storage?.ownClients && !isInContainer(process.env)
+        ? new SilentHosts({ runtime, replica, storage, isSilent, leaseMs: config.options.leaseMs })
+        : null;
     const [node, hosts] = [config.name, hostsOf(config)];
     const adopt = async (point: string, identity: string) => {
       if (point !== this.automatic?.point) return false;
@@ -175,6 +182,7 @@ export class NodeFence {
   close(): void {
     this.isClosed = true;
     this.automatic?.remounts.stop();
+    this.silentHosts?.stop();
     this.selfFence.close();
     this.launcher.close();
   }

@@ -268,7 +268,7 @@ describe("a built-in fence", () => {
     const nodes = Object.entries(labels).map(([name, label]) => ({
       name,
       shares: ["a"],
-      labels: { "fence.ceph.a": label },
+      labels: label === undefined ? {} : { "fence.ceph.a": label },
     }));
     const state = { nodes: () => nodes, node: (name: string) => nodes.find((node) => node.name === name) };
     const storage = { kind: "ceph", evict: async (all: string[]) => all.join("+") };
@@ -282,6 +282,17 @@ describe("a built-in fence", () => {
     assert.equal(await evict({ n1: "f/1 f/4", n2: "f/2" }), "evicted f/1+f/4");
     await assert.rejects(evict({ n1: undefined, n2: "f/2" }), /n1 has not registered its mount of share a/);
     await assert.rejects(evict({ n1: "f/1", n2: "f/1" }), /cannot distinguish n1 from n2/);
+  });
+
+  it("also evicts the mount of a share that the node has suspended", async () => {
+    const labels = { "fence.ceph.a": "f/1", "fence.ceph.suspended": "f/7", rack: "2" };
+    const node = { name: "n1", shares: ["a"], labels };
+    const state = { nodes: () => [node], node: () => node } as unknown as StateView;
+    const storage = {
+      kind: "ceph",
+      evict: async (all: string[]) => all.join("+"),
+    } as unknown as StorageFence;
+    assert.equal(await new Evictions(storage, () => state).fence("n1", 1), "evicted f/1+f/7");
   });
 
   it("spares a foreign file server, whose keys would otherwise never move", async () => {

@@ -33,9 +33,11 @@ describe("an fsync that fails with EIO on CephFS", () => {
     const config = {
       name: "n1",
       cluster: { members: [] },
+      options: { leaseMs: 1_000 },
       fence: fenceSchema.parse({ ceph: {}, remount: false }),
     };
-    const parts = { config, runtime: { scheduler: realScheduler } };
+    const replica = { leader: () => ({ ready: false }) };
+    const parts = { config, replica, runtime: { scheduler: realScheduler } };
     const fence = new NodeFence(parts as never, { "fence.ceph.demo": `f1/41/1/${address}` });
     fence.lease = { remounted: () => void ended.push("incarnation") } as unknown as LeaseKeeper;
     await fence.syncFailed("demo", () => ended.push("process")).finally(() => fence.close());
