@@ -1,9 +1,11 @@
-/** The mount point of a real host, and deploy/holdfast-remount.socket, which mounts it as root. */
+/** The mount points of a real host, and deploy/holdfast-remount.socket, which mounts them as root. */
+import { createHash } from "node:crypto";
 import { constants } from "node:fs";
 import { access, readdir, readFile, rename, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { z } from "zod";
 import type { Runtime } from "../runtime/api.js";
+import { isWithin } from "../runtime/is-within.js";
 import { within } from "../runtime/wait.js";
 import { mountWith } from "../vfs/shares/mounts.js";
 import { errnoOf } from "../wire/errno.js";
@@ -12,14 +14,15 @@ import type { MountPoint, StorageClient } from "./remounts.js";
 import { askUnit } from "./unit-request.js";
 
 export const REMOUNT_UNIT = "holdfast-remount.socket";
-/** Root's file with the one mount point on which the unit acts. */
+/** Root's file with the mount points on which the unit acts, one on each line. Release 0.4.0 writes and reads only the first. */
 export const MOUNT_POINT_FILE = "/etc/holdfast/mount-point";
 const REMOUNT_SOCKET = "/run/holdfast-remount.sock";
 /** Longer than the unit may run. */
 const REMOUNT_WITHIN_MS = 150_000;
 const STAT_WITHIN_MS = 300;
 const PROGRAM_WITHIN_MS = 30_000;
-const STORAGE_TYPE = /ceph|glusterfs/;
+/** The file systems that have a built-in fence. */
+export const STORAGE_TYPE = /ceph|glusterfs/;
 const CLIENTS = z.object({
   point: z.string(),
   clients: z.array(z.object({ identity: z.string(), mountId: z.string() })),
@@ -27,14 +30,20 @@ const CLIENTS = z.object({
 
 const readOrEmpty = (file: string) => readFile(file, "utf8").catch(() => "");
 
-/** Empty on a host without the unit. */
-export async function configuredMountPoint(): Promise<string> {
-  return (await readOrEmpty(MOUNT_POINT_FILE)).replace(/\n[^]*/, "");
+export const readMountTable = (): Promise<string> => readOrEmpty("/proc/self/mountinfo");
+
+/** None on a host without the unit. */
+export async function configuredMountPoints(): Promise<string[]> {
+  return (await readOrEmpty(MOUNT_POINT_FILE)).split("\n").filter((line) => line !== "");
 }
 
-/** Why this host could not mount its storage again, and what to do; empty if it could. It unmounts nothing. */
-export async function remountProblem(run: Run): Promise<string> {
-  const point = await configuredMountPoint();
+/** The points that a node keeps mounted: the first, and those on the way to a share. An operator may unmount any other. */
+export function pointsInUse(points: readonly string[], sharePaths: readonly string[]): string[] {
+  return points.filter((point, i) => i === 0 || sharePaths.some((path) => isWithin(point, path)));
+}
+
+/** Why this host could not mount `point` again, and what to do; empty if it could. It unmounts nothing. */
+export async function remountProblem(run: Run, point: string): Promise<string> {
   const stays = "after a fence this host stays out until you mount the storage again";
   if (point === "" || (await access(REMOUNT_SOCKET, constants.W_OK).catch(errnoOf)))
     return `${stays}, since ${REMOUNT_UNIT} does not run. Run: holdfast install --remount-unit`;
@@ -53,13 +62,15 @@ export class HostMountPoint implements MountPoint {
   private pendingStat: { readonly mountId: string; readonly errno: Promise<string> } | null = null;
 
   private constructor(
-    private readonly path: string,
+    readonly path: string,
+    private readonly isFirst: boolean,
     private readonly file: string,
     private readonly runtime: Runtime,
   ) {}
 
-  static async open(path: string, data: string, runtime: Runtime): Promise<HostMountPoint> {
-    const opened = new HostMountPoint(path, join(data, "storage-clients.json"), runtime);
+  static async open(path: string, isFirst: boolean, data: string, runtime: Runtime): Promise<HostMountPoint> {
+    const suffix = isFirst ? "" : `-${createHash("sha256").update(path).digest("hex").slice(0, 16)}`;
+    const opened = new HostMountPoint(path, isFirst, join(data, `storage-clients${suffix}.json`), runtime);
     try {
       const { point, clients } = CLIENTS.parse(JSON.parse(await readFile(opened.file, "utf8")));
       if (point === path) opened.clients = clients;
@@ -98,7 +109,9 @@ export class HostMountPoint implements MountPoint {
   }
 
   async remount(): Promise<void> {
-    const response = (await askUnit(REMOUNT_SOCKET, "", REMOUNT_WITHIN_MS)).trim();
+    // The script of release 0.4.0 reads no request, and one that is left unread would reset the connection.
+    const request = this.isFirst ? "" : `${this.path}\n`;
+    const response = (await askUnit(REMOUNT_SOCKET, request, REMOUNT_WITHIN_MS)).trim();
     this.pendingStat = null;
     if (response !== "mounted") throw new Error(`${REMOUNT_UNIT}: ${response || "no response"}`);
   }

@@ -23,6 +23,8 @@ export interface OwnMountsEnv {
   readonly labels: Record<string, string>;
   /** The incarnation that serves or is about to; zero: none does, and the next registers with `labels`. */
   serving(): number;
+  /** The names of the shares that are in force. */
+  shares(): readonly string[];
   mountOf(path: string): Promise<Mount | null>;
   /** Awaited before anything is served from a mount; if it rejects, nothing is. True: the host replaces this mount by itself. */
   adopt(point: string, identity: string): Promise<boolean>;
@@ -59,8 +61,8 @@ export class OwnMounts {
   private warnings: readonly string[] = [];
   /** The pause to expect, if the storage runs on the cluster's hosts. */
   private notes: readonly string[] = [];
-  /** What had been applied when a mount last answered. */
-  private workedRevision = 0;
+  /** By mount point: what had been applied when its mount last responded. */
+  private readonly workedRevisions = new Map<string, number>();
 
   constructor(private readonly env: OwnMountsEnv) {}
 
@@ -71,7 +73,7 @@ export class OwnMounts {
     const revision = this.env.replica.appliedIndex;
     const mount = await this.env.mountOf(path);
     const isSettled = async () => this.openings.get(share) !== opening || this.register(share, path, mount);
-    if (await this.register(share, path, mount)) this.workedRevision = revision;
+    if (await this.register(share, path, mount)) this.workedRevisions.set(mount?.point ?? path, revision);
     // At boot, glusterd may come up after the mount.
     else this.repeat(async () => ((await isSettled()) ? null : AFTER_FAILURE_MS), AFTER_FAILURE_MS);
   }
@@ -110,10 +112,26 @@ export class OwnMounts {
     for (const [label, { identity }] of this.current) this.env.labels[label] = identity;
   }
 
-  /** The fence that has evicted this node's mounts since one of them last worked. */
-  get eviction(): v1.IFailoverRecord | undefined {
+  /** The mount point from which a share was last served; undefined if it has not been. */
+  pointOf(share: string): string | undefined {
+    return this.current.get(labelOf(this.env.storage, share))?.point;
+  }
+
+  /** The fence that has evicted this mount since it last worked. */
+  evictionOf(point = ""): v1.IFailoverRecord | undefined {
     const [latest] = evictionsOf(this.env.replica.state, this.env.node);
-    return Number(latest?.revision ?? 0) > this.workedRevision ? latest : undefined;
+    return Number(latest?.revision ?? 0) > (this.workedRevisions.get(point) ?? 0) ? latest : undefined;
+  }
+
+  /**
+   * The points of the shares' mounts that a fence has evicted, and that wait for an operator. A process that has served no share
+   * yet knows no point, and has undefined for it.
+   */
+  awaitingOperator(isAutomatic: (point?: string) => boolean): (string | undefined)[] {
+    const points = new Set(this.env.shares().flatMap((share) => this.pointOf(share) ?? []));
+    return (points.size > 0 ? [...points] : [undefined]).filter(
+      (point) => !isAutomatic(point) && this.evictionOf(point) !== undefined,
+    );
   }
 
   /** The mounts on which this incarnation may have descriptors of a share. */
@@ -121,20 +139,23 @@ export class OwnMounts {
     return this.env.labels[labelOf(this.env.storage, share)]?.split(" ") ?? [];
   }
 
-  /** `isOut`: the node serves nothing at present. `automatic`: a mount point that needs no operator. */
-  conditions(isOut: boolean, automatic = ""): Condition[] {
+  /** `evicted`: those of `awaitingOperator` that keep the node from serving. */
+  conditions(evicted: readonly (string | undefined)[]): Condition[] {
     const { node } = this.env;
     const found = [
       ...[...this.troubles.values()].map((text) => condition("FENCE_UNUSABLE", text)),
       ...this.warnings.map((text) => condition("FENCE_LIMITED", text)),
       ...this.notes.map((text) => condition("STORAGE_COLOCATED", text)),
     ];
-    const eviction = isOut ? this.eviction : undefined;
-    const manual = [...this.current.values()].filter(({ point }) => point !== automatic);
-    if (eviction === undefined || (automatic !== "" && manual.length === 0)) return found;
-    const points = new Set(manual.map(({ point }) => quoted(point)));
+    const eviction = evicted.length === 0 ? undefined : this.evictionOf(evicted[0]);
+    if (eviction === undefined) return found;
+    // A mount comes after those above it.
+    const points = evicted.flatMap((point) => point ?? []).sort();
     // With -f, calls that hang in the old mount end. The node waits for them before it serves again.
-    const commands = [...points].map((point) => `umount -fl ${point}; mount ${point}`).join("; ");
+    const commands = points
+      .map(quoted)
+      .map((point) => `umount -fl ${point}; mount ${point}`)
+      .join("; ");
     const cure = containerCure(node, process.env) ?? `on ${node}: ${commands || "mount -a"}`;
     return [condition("MOUNT_EVICTED", `its mount was evicted (failover ${eviction.id}); ${cure}`), ...found];
   }

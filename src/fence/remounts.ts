@@ -1,4 +1,5 @@
 import type { Runtime } from "../runtime/api.js";
+import { isWithin } from "../runtime/is-within.js";
 import { every } from "../runtime/wait.js";
 import { isSameClient, type StorageFence } from "./storage-fence.js";
 
@@ -10,8 +11,9 @@ export interface StorageClient {
   readonly mountId: string;
 }
 
-/** The place at which this host mounts the storage. */
+/** A place at which this host mounts the storage. */
 export interface MountPoint {
+  readonly path: string;
   /** Null if nothing is mounted. It never touches the storage. A later mount may get the id of an earlier one. */
   mountId(): Promise<string | null>;
   /** True if the mount will never work again, as after a crash of its FUSE daemon. False for one that hangs. */
@@ -28,6 +30,10 @@ export interface RemountsEnv {
   readonly runtime: Pick<Runtime, "clock" | "scheduler" | "log">;
   readonly storage: Pick<StorageFence, "ownClients">;
   readonly point: MountPoint;
+  /** Those of the host's other mount points. */
+  others(): readonly Remounts[];
+  /** False while no share needs this mount. */
+  isInUse(): boolean;
   /** Whether a share hangs or fails here. */
   isStalled(): boolean;
   /** Whether the log has a fence of this node since its mount last worked. */
@@ -39,21 +45,25 @@ const CHECK_EVERY_MS = 1_000;
 const QUERY_EVERY_MS = 4_000;
 
 /**
- * Gets this host's storage back when the mount is missing, has ended or was evicted.
+ * Gets one of this host's mounts back when it is missing, has ended or was evicted.
  *
  * A forced unmount ends the calls that hang in a mount, although their writes may still be on their way. The node would then
  * confirm its stop, and those writes would land on those of its heir. So a mount that only hangs is left alone, and every former
  * client is evicted before the next mount is made. That also frees the files which the client of an earlier boot still holds.
  *
+ * The unmount also detaches the mounts below this one. Each of them is then missing, and returns in the same way.
+ *
  * The owner calls `adopt` before it serves from a mount, and must not serve if that rejects.
  */
 export class Remounts {
-  /** Why this host has no usable mount; empty if it has one. */
+  /** Why this point has no usable mount; empty if it has one. */
   cause = "";
   /** Why the latest attempt to mount again has failed. */
   failure = "";
   readonly stop: () => void;
   private readonly evicted = new Set<string>();
+  /** The client of the present mount, as of the latest check. */
+  private current: StorageClient | undefined;
   private isReplacing = false;
   private queryAtMs = 0;
 
@@ -65,6 +75,10 @@ export class Remounts {
         this.failure = error.message;
       }),
     );
+  }
+
+  get path(): string {
+    return this.env.point.path;
   }
 
   async adopt(identity: string): Promise<void> {
@@ -82,13 +96,15 @@ export class Remounts {
     const { clients } = point;
     const mountId = await point.mountId();
     const current = clients.find((client) => client.mountId === mountId);
-    this.cause = mountId === null ? "its storage is not mounted" : await this.diagnose(current);
+    this.current = current;
+    if (!this.env.isInUse()) this.cause = "";
+    else this.cause = mountId === null ? "its storage is not mounted" : await this.diagnose(current);
     if (this.cause !== "") return this.replace(mountId, clients);
     this.failure = "";
     // If this fails, the storage's own timeout frees the client's files.
     for (const former of clients.filter((client) => client !== current))
       try {
-        await this.evict(former);
+        if (!this.servesElsewhere(former)) await this.evict(former);
       } finally {
         await this.forget([former]);
       }
@@ -110,18 +126,28 @@ export class Remounts {
 
   private async replace(mountId: string | null, clients: readonly StorageClient[]): Promise<void> {
     const { point, runtime } = this.env;
-    for (const client of clients) await this.evict(client);
+    for (const client of clients)
+      if (mountId !== null || !this.servesElsewhere(client)) await this.evict(client);
+    // The way to this point leads through the mounts above it, whose replacement would detach the new mount.
+    if (this.env.others().some(({ path, cause }) => cause !== "" && isWithin(path, point.path))) return;
     this.isReplacing = true;
     try {
       // An operator, or systemd at boot, may have mounted meanwhile.
       if ((await point.mountId()) !== mountId || point.clients !== clients) return;
       await point.remount();
       await this.forget(clients);
-      runtime.log.warn({ cause: this.cause }, "the storage was mounted again");
+      runtime.log.warn({ point: point.path, cause: this.cause }, "the storage was mounted again");
       this.cause = "";
     } finally {
       this.isReplacing = false;
     }
+  }
+
+  /** The kernel makes one client of the CephFS mounts that have the same key and options. */
+  private servesElsewhere({ identity }: StorageClient): boolean {
+    return this.env
+      .others()
+      .some(({ current, cause }) => cause === "" && current && isSameClient(current.identity, identity));
   }
 
   private async evict({ identity }: StorageClient): Promise<void> {

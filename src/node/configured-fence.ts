@@ -7,7 +7,7 @@ import type { Finding } from "./preflight/share.js";
 import { cephFence } from "../fence/ceph.js";
 import { layoutLines } from "../fence/colocation.js";
 import { glusterFence } from "../fence/gluster.js";
-import { configuredMountPoint, remountProblem } from "../fence/mount-point.js";
+import { configuredMountPoints, pointsInUse, readMountTable, remountProblem } from "../fence/mount-point.js";
 import { otherMountWarnings } from "../fence/other-mounts.js";
 import { type Run, runProgram } from "../fence/program.js";
 import type { StorageFence } from "../fence/storage-fence.js";
@@ -30,14 +30,18 @@ export function wantsRemounts({ fence, roles }: NodeConfig): boolean {
 /** For `check host`. */
 export async function checkRemount(config: NodeConfig): Promise<Finding[]> {
   if (!wantsRemounts(config)) return [];
-  const problem = await remountProblem(runProgram);
-  const text = problem || "systemd can mount the storage again";
-  const finding: Finding = { check: "remount", result: problem === "" ? "ok" : "warn", text };
-  const point = await configuredMountPoint();
-  if (point === "") return [finding];
   const paths = config.shares.map(({ path }) => path);
-  const others = otherMountWarnings(await readFile("/proc/self/mountinfo", "utf8"), point, paths);
-  return [finding, ...others.map((each): Finding => ({ check: "remount", result: "warn", text: each }))];
+  const points = pointsInUse(await configuredMountPoints(), paths);
+  const problems = new Set<string>();
+  for (const point of points.length > 0 ? points : [""])
+    problems.add(await remountProblem(runProgram, point));
+  problems.delete("");
+  const warnings = [...problems, ...otherMountWarnings(await readMountTable(), points, paths)];
+  const works: Finding = { check: "remount", result: "ok", text: "systemd can mount the storage again" };
+  return [
+    ...(problems.size === 0 ? [works] : []),
+    ...warnings.map((text): Finding => ({ check: "remount", result: "warn", text })),
+  ];
 }
 
 /** The addresses or names of the cluster's hosts. */

@@ -10,18 +10,16 @@ import { Evictions } from "../fence/evictions.js";
 import { Launcher } from "../fence/launcher.js";
 import { isInContainer, OwnMounts } from "../fence/own-mounts.js";
 import { closeMonitorConnections } from "../fence/monitor-connections.js";
-import { configuredMountPoint, HostMountPoint, remountProblem } from "../fence/mount-point.js";
-import { Remounts } from "../fence/remounts.js";
+import { HostRemounts, type MountedShare } from "../fence/host-remounts.js";
 import { restReason } from "../fence/rest.js";
 import { isSilent } from "../fence/silence.js";
 import { SilentHosts } from "../fence/silent-hosts.js";
 import type { StorageFence } from "../fence/storage-fence.js";
+import { isWithin } from "../runtime/is-within.js";
 import { sleep } from "../runtime/wait.js";
 import { type Condition, conditionIf } from "../wire/conditions.js";
 
 const RETRY_MS = 500;
-/** An upgrade installs the remount unit while the node runs. */
-const UNIT_CHECK_MS = 5_000;
 
 /** The dependencies of a node's fence. */
 interface FenceParts {
@@ -47,6 +45,8 @@ export class NodeFence {
   >;
   /** Null without the file node's role. */
   lease: LeaseKeeper | null = null;
+  /** Whether the file node has a share open, and fit to be served. */
+  serves: (share: string) => boolean = () => false;
   private readonly launcher = new Launcher();
   private readonly selfFence: SelfFence;
   private readonly evictions: Evictions | null;
@@ -54,8 +54,7 @@ export class NodeFence {
   private readonly storage: StorageFence | null;
   private readonly silentHosts: SilentHosts | null;
   /** Null on a host that does not mount its storage again. */
-  private automatic: { readonly point: string; readonly remounts: Remounts } | null = null;
-  private remountWarning = "";
+  private readonly remounts: HostRemounts | null = null;
   /** Failed fsyncs for which the storage has yet to confirm an eviction. */
   private unexplainedSyncs = 0;
   private isClosed = false;
@@ -78,46 +77,31 @@ export class NodeFence {
         ? new SilentHosts({ runtime, replica, storage, isSilent, leaseMs: config.options.leaseMs })
         : null;
     const [node, hosts] = [config.name, hostsOf(config)];
-    const adopt = async (point: string, identity: string) => {
-      if (point !== this.automatic?.point) return false;
-      await this.automatic.remounts.adopt(identity);
-      return true;
-    };
+    const adopt = async (point: string, identity: string) =>
+      (await this.remounts?.adopt(point, identity)) ?? false;
+    const shares = () => config.shares.map(({ name }) => name);
     this.storage = storage;
     this.mounts =
-      storage && new OwnMounts({ node, hosts, runtime, replica, storage, labels, serving, mountOf, adopt });
+      storage &&
+      new OwnMounts({ node, hosts, runtime, replica, storage, labels, serving, shares, mountOf, adopt });
     const { command = [], commandTimeoutMs: timeoutMs } = config.fence;
     this.forCoordinator = {
       fence: this.evictions?.fence ?? fenceCommand({ command, timeoutMs, log: runtime.log, run }),
       fenceBegan: this.evictions?.began,
       unfence: this.evictions?.unfence,
       stopOwn: (incarnation) => selfFence.stop(incarnation),
-      lacksMount: () =>
-        this.automatic
-          ? this.automatic.remounts.cause !== ""
-          : this.isOut && this.mounts?.eviction !== undefined,
+      lacksMount: () => this.lacksMount,
     };
-    if (storage !== null && wantsRemounts(config)) void this.startRemounts(storage);
-  }
-
-  private async startRemounts(storage: StorageFence): Promise<void> {
-    const { config, runtime } = this.parts;
-    for (; !this.isClosed; await sleep(runtime.scheduler, UNIT_CHECK_MS, "routine")) {
-      const point = await configuredMountPoint();
-      if (point !== "" && this.automatic === null) {
-        const remounts = new Remounts({
-          runtime,
-          storage,
-          point: await HostMountPoint.open(point, config.data, runtime),
-          isStalled: () => this.lease?.isStalled ?? false,
-          wasFenced: () => this.mounts?.eviction !== undefined,
-        });
-        this.automatic = { point, remounts };
-        if (this.isClosed) return remounts.stop();
-      }
-      this.remountWarning = await remountProblem(this.launcher.run);
-      if (this.remountWarning === "" && this.automatic !== null) return;
-    }
+    if (storage !== null && wantsRemounts(config))
+      this.remounts = new HostRemounts({
+        runtime,
+        storage,
+        run,
+        data: config.data,
+        shares: () => this.mountedShares,
+        isStalled: () => this.lease?.isStalled ?? false,
+        wasFenced: (point) => this.mounts?.evictionOf(point) !== undefined,
+      });
   }
 
   /**
@@ -155,17 +139,36 @@ export class NodeFence {
   }
 
   conditions(): Condition[] {
-    const { cause = "", failure = "" } = this.automatic?.remounts ?? {};
-    const remount = cause && `${cause}; the host mounts it again${failure && `, so far in vain: ${failure}`}`;
-    const automatic = this.remountWarning === "" ? this.automatic?.point : "";
     const ofOthers = this.parts.replica.leader().isLeader ? this.evictions?.conditions() : undefined;
     return [
-      ...conditionIf("REMOUNTING", remount),
+      ...(this.remounts?.conditions() ?? []),
       ...conditionIf("NODE_RESTING", this.rest),
-      ...(this.mounts?.conditions(this.isOut, automatic) ?? []),
+      ...(this.mounts?.conditions(this.awaitingOperator) ?? []),
       ...(ofOthers ?? []),
-      ...conditionIf("FENCE_LIMITED", this.remountWarning),
     ];
+  }
+
+  /**
+   * Whether this node could not take a fenced node's sessions. One that lacks only some of its mounts still can while it has its
+   * lease, as when a second file system is down for all hosts.
+   */
+  private get lacksMount(): boolean {
+    const lacks = this.remounts?.lacks ?? "none";
+    return lacks === "all" || (lacks === "some" && this.isOut) || this.awaitingOperator.length > 0;
+  }
+
+  /** The evicted mounts that keep this node from serving, and that the host does not mount again. */
+  private get awaitingOperator(): (string | undefined)[] {
+    const { mounts, remounts } = this;
+    if (mounts === null || !this.isOut) return [];
+    return mounts.awaitingOperator((point) => remounts?.restores(point) ?? false);
+  }
+
+  private get mountedShares(): MountedShare[] {
+    return this.parts.config.shares.map(({ name, path }) => {
+      const point = this.mounts?.pointOf(name) ?? path;
+      return { path: isWithin(point, path) ? path : point, isServed: this.serves(name) };
+    });
   }
 
   private get isOut(): boolean {
@@ -175,13 +178,13 @@ export class NodeFence {
   /** A host that an operator has mounted again does not rest. */
   private get rest(): string {
     const { config, runtime, replica } = this.parts;
-    if (this.automatic === null) return "";
+    if (!this.remounts?.hasUnit) return "";
     return restReason(replica.state, config.name, config.fence.restMs, runtime.clock.wallMs());
   }
 
   close(): void {
     this.isClosed = true;
-    this.automatic?.remounts.stop();
+    this.remounts?.stop();
     this.silentHosts?.stop();
     this.selfFence.close();
     this.launcher.close();

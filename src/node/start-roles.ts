@@ -255,6 +255,7 @@ async function startFileNode(parts: FileNodeParts, grpc: GrpcServer, role: Coord
     // The watchdog has to sync that share too, should this process crash.
     added: () => lease.incarnation > 0 && parts.watchdogClient.begin(),
   });
+  if (fence !== null) fence.serves = (share) => served.serves(share);
   parts.rights.onChange(() => served.follow());
   if (config.fence.copyOnTakeover)
     log.warn(

@@ -103,6 +103,7 @@ export const CONDITIONS = {
   NODE_RESTING: row("error", "A node was fenced repeatedly, and waits before it serves again.", "holdfast failovers"),
   HOST_REJECTED: row("error", "The storage rejects a fenced host until its node runs again.", "systemctl start holdfast, on that host"),
   FENCE_LIMITED: row("warning", "The fence works, but slowly, not for good, or without mounting again by itself.", "see docs/operating/fencing.md"),
+  MOUNT_WOULD_NOT_RETURN: row("warning", "A fence of a host would end or detach a mount that the host does not mount again by itself.", "do what the message says, on that host"),
   STORAGE_COLOCATED: row("note", "The storage runs on the cluster's hosts, so a host's death also pauses the storage.", "no action needed"),
 
   // Virtual IPs at one node.

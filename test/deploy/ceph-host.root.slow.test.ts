@@ -194,6 +194,20 @@ describe("holdfast install on an imitation of a host that runs Ceph", function (
     assert.doesNotMatch(loaded, /^\s+Before: local-fs.target /m);
   });
 
+  it("lists the mounts below a share root for the remount unit, which acts on no other", () => {
+    const second = "/srv/holdfast/our archive";
+    must(`echo none '${second.replace(" ", "\\040")}' fuse.ceph ceph.id=n1 0 0 >>/etc/fstab
+      echo none /mnt/pve/cephfs fuse.ceph ceph.id=admin 0 0 >>/etc/fstab; ${HOLDFAST} install --remount-unit`);
+    assert.equal(must("cat /etc/holdfast/mount-point"), `/srv/holdfast\n${second}\n`);
+    const ask = (point: string) =>
+      shell("sh /etc/holdfast/remount.sh /etc/holdfast/mount-point", `${point}\n`).stdout;
+    for (const point of ["/mnt/pve/cephfs", "/srv", "/srv/holdfast/..", "/srv/.*", "--help"])
+      assert.match(ask(point), /does not list that mount point/, point);
+    // The imitation of systemd does not know the escapes of /etc/fstab.
+    assert.match(ask(second), /^systemd cannot mount \/srv\/holdfast\/our archive;/);
+    must("findmnt /mnt/pve/cephfs; findmnt /srv/holdfast");
+  });
+
   it("is undone by uninstall", () => {
     const said = must(`systemctl start holdfast-monitors.socket; ${HOLDFAST} uninstall`);
     assert.match(said, /ceph config rm mon mon_election_timeout/);

@@ -3,11 +3,16 @@ import { type MountPoint, Remounts, type StorageClient } from "../../src/fence/r
 import { quiet, TestTime } from "../filenode/world.js";
 
 /** A host whose mount `m1` has the client `fs/1`. `steps` records what reaches the storage and the root unit. */
-function setup(clients: StorageClient[] = [{ identity: "fs/1", mountId: "m1" }]) {
-  const time = new TestTime();
+function setup(
+  clients: StorageClient[] = [{ identity: "fs/1", mountId: "m1" }],
+  path = "/srv",
+  time = new TestTime(),
+) {
+  const others: Remounts[] = [];
   const steps: string[] = [];
   const host = {
     mountId: "m1" as string | null,
+    isInUse: true,
     isStalled: true,
     hasEnded: false,
     isEvicted: false,
@@ -15,6 +20,7 @@ function setup(clients: StorageClient[] = [{ identity: "fs/1", mountId: "m1" }])
     mount: async () => {},
   };
   const point: MountPoint = {
+    path,
     clients,
     setClients: async (next) => void Object.assign(point, { clients: next }),
     mountId: async () => host.mountId,
@@ -35,6 +41,8 @@ function setup(clients: StorageClient[] = [{ identity: "fs/1", mountId: "m1" }])
     runtime: time.runtime(1),
     storage: { ownClients },
     point,
+    others: () => others,
+    isInUse: () => host.isInUse,
     isStalled: () => host.isStalled,
     wasFenced: () => false,
   });
@@ -42,7 +50,16 @@ function setup(clients: StorageClient[] = [{ identity: "fs/1", mountId: "m1" }])
     for (let i = 0; i < seconds; i++) await quiet().then(() => time.advance(1_000));
     await quiet();
   };
-  return { host, steps, remounts, pass };
+  return { host, steps, remounts, pass, time, others };
+}
+
+/** A host with a second mount below the first. */
+function nested(identity: string) {
+  const outer = setup();
+  const inner = setup([{ identity, mountId: "m1" }], "/srv/archive", outer.time);
+  outer.others.push(inner.remounts);
+  inner.others.push(outer.remounts);
+  return { outer, inner, pass: outer.pass };
 }
 
 describe("a host that mounts its storage again", () => {
@@ -111,4 +128,36 @@ describe("a host that mounts its storage again", () => {
     await pass(1);
     await assert.rejects(remounts.adopt("fs/2"), /being mounted again/);
   });
+});
+
+describe("a host with a mount below another", () => {
+  it("mounts the inner one only after the outer one, whose unmount would detach it", async () => {
+    const { outer, inner, pass } = nested("fs/2");
+    outer.host.hasEnded = true;
+    outer.host.mount = () => Promise.reject(new Error("no MDS"));
+    await pass(2);
+    inner.host.mountId = null;
+    await pass(10);
+    assert.deepEqual(inner.steps, ["evict fs/2"]);
+    outer.host.mount = async () => {};
+    await pass(3);
+    assert.deepEqual(inner.steps, ["evict fs/2", "remount"]);
+  });
+
+  it("leaves the outer one alone while the inner one cannot be mounted", async () => {
+    const { outer, inner, pass } = nested("fs/2");
+    inner.host.hasEnded = true;
+    inner.host.mount = () => Promise.reject(new Error("no MDS"));
+    await pass(30);
+    assert.deepEqual([outer.steps, inner.remounts.failure], [[], "no MDS"]);
+  });
+
+  for (const isInUse of [true, false])
+    it(`does not evict the client of both when the inner one is unmounted ${isInUse ? "with" : "without"} a share`, async () => {
+      const { inner, pass } = nested("fs/1");
+      await pass(2);
+      Object.assign(inner.host, { mountId: null, isInUse });
+      await pass(10);
+      assert.deepEqual(inner.steps, isInUse ? ["remount"] : []);
+    });
 });

@@ -47,6 +47,7 @@ for word; do
     point=$(systemd-escape --unescape --path "${unit%.mount}")
     case $verb in
       cat) awk -v point="$point" '$2 == point { print "Type=" $3 }' /etc/fstab | grep . ;;
+      is-active) flock --nonblock "$state/$unit.lock" true || echo activating ;;
       # A second start joins the first.
       start) setsid --wait flock --close "$state/$unit.lock" sh -c 'grep -q " $0 " /proc/self/mounts || timeout 90 mount "$0"' \
         "$point" </dev/null >>/var/log/mount.log 2>&1 ;;

@@ -1,6 +1,7 @@
 /** Orders the storage's mounts between the network and the node, so that a shutdown unmounts them while the storage can hear it. */
-import { dirname } from "node:path";
+import { dirname, resolve } from "node:path";
 import type { NodeConfig } from "../../node/config.js";
+import { isWithin } from "../../runtime/is-within.js";
 import { UNITS } from "./bundle.js";
 import { dropInFile, type InstalledFile, WRITTEN_BY_INSTALL } from "./installed-files.js";
 import { attempt, run, STORAGE_LIMIT } from "./this-host.js";
@@ -19,12 +20,14 @@ Conflicts=umount.target
 Before=umount.target
 `;
 
-/** A drop-in for each mount of a network file system that has a share or a share root. */
-export function mountOrderFiles({ shareRoots, shares }: NodeConfig): InstalledFile[] {
-  const mounts = [...shareRoots, ...shares.map(({ path }) => path)].flatMap(
-    (path) => storageMountOf(path) ?? [],
-  );
-  return [...new Map(mounts.map(({ target, fstype }) => [target, fstype]))].map(([point, type]) => ({
+interface StorageMount {
+  readonly target: string;
+  readonly fstype: string;
+}
+
+/** A drop-in for each of the storage's mounts. */
+export function mountOrderFiles(config: NodeConfig): InstalledFile[] {
+  return storageMountsOf(config).map(({ target: point, fstype: type }) => ({
     path: dropInFile(run(["systemd-escape", "--path", "--suffix=mount", point]).trim()),
     content: BEFORE_NODE + (/^fuse\.ceph/.test(type) ? AFTER_NETWORK : ""),
     mode: 0o644,
@@ -32,15 +35,33 @@ export function mountOrderFiles({ shareRoots, shares }: NodeConfig): InstalledFi
   }));
 }
 
+/**
+ * The mounts of network file systems that a share needs, or one that is added below a share root would. Those of /etc/fstab count
+ * also while their storage is away.
+ */
+export function storageMountsOf({ shareRoots, shares }: NodeConfig): StorageMount[] {
+  const paths = [...shareRoots, ...shares.map(({ path }) => path)];
+  const byName = [...findMounts("--fstab").mounts, ...findMounts("--kernel").mounts].filter(
+    ({ target }) =>
+      paths.some((path) => isWithin(target, path)) || shareRoots.some((root) => isWithin(root, target)),
+  );
+  // A path may lead through a link.
+  const mounts = [...byName, ...paths.flatMap((path) => storageMountOf(path) ?? [])];
+  return [...new Map(mounts.map((mount) => [mount.target, mount])).values()].sort((a, b) =>
+    a.target < b.target ? -1 : 1,
+  );
+}
+
 /** The mount of CephFS, GlusterFS or NFS that a path is on, or will be on once it is created. */
-export function storageMountOf(path: string): { target: string; fstype: string } | undefined {
-  const { ok, stdout, why } = attempt(
-    ["findmnt", "--json", "--output=TARGET,FSTYPE", "--target", path],
-    STORAGE_LIMIT,
-  );
-  if (why === "exit code 1" && path !== "/") return storageMountOf(dirname(path));
-  const mounts = ok ? (JSON.parse(stdout) as { filesystems: { target: string; fstype: string }[] }) : null;
-  return mounts?.filesystems.find(
-    ({ target, fstype }) => target !== "/" && /ceph|glusterfs|^nfs/.test(fstype),
-  );
+export function storageMountOf(path: string): StorageMount | undefined {
+  const { mounts, why } = findMounts("--target", path);
+  return why === "exit code 1" && path !== "/" ? storageMountOf(dirname(path)) : mounts[0];
+}
+
+function findMounts(...words: string[]): { mounts: StorageMount[]; why: string } {
+  const command = ["findmnt", "--json", "--list", "--output=TARGET,FSTYPE", ...words];
+  const { ok, stdout, why } = attempt(command, STORAGE_LIMIT);
+  const all = ok && stdout !== "" ? (JSON.parse(stdout) as { filesystems: StorageMount[] }).filesystems : [];
+  const mounts = all.filter(({ target, fstype }) => target !== "/" && /ceph|glusterfs|^nfs/.test(fstype));
+  return { mounts: mounts.map((mount) => ({ ...mount, target: resolve(mount.target) })), why };
 }

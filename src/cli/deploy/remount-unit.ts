@@ -1,6 +1,6 @@
 /** Installs the root unit through which a node mounts its storage again. */
 import { existsSync, readFileSync } from "node:fs";
-import { MOUNT_POINT_FILE, REMOUNT_UNIT } from "../../fence/mount-point.js";
+import { MOUNT_POINT_FILE, REMOUNT_UNIT, STORAGE_TYPE } from "../../fence/mount-point.js";
 import { checkConfig, type NodeConfig } from "../../node/config.js";
 import { checkRemount, wantsRemounts } from "../../node/configured-fence.js";
 import { readYamlFile } from "../../node/yaml-file.js";
@@ -11,19 +11,21 @@ import { inOurWords } from "../node-config.js";
 import { ETC, REMOUNT_UNITS, UNITS } from "./bundle.js";
 import { type Account, applyAll, type Change, service, systemctl } from "./changes.js";
 import { CONFIG, contentOf, fileChanges, type InstalledFile, unitFile } from "./installed-files.js";
-import { mountOrderFiles, storageMountOf } from "./mount-order.js";
+import { mountOrderFiles, storageMountOf, storageMountsOf } from "./mount-order.js";
 import { lineOf, template } from "./template.js";
 import { attempt, unfit } from "./this-host.js";
 import { turnOff, unitFor } from "./units.js";
 
-/** The units, their script, and the file that names the mount point of the directory `storage`. */
+/** The units, their script, and the file that lists the mount points, first that of the directory `storage`. */
 export function remountFiles(config: NodeConfig, storage: string, account: Account): InstalledFile[] {
   if (!wantsRemounts(config)) return [];
+  const others = storageMountsOf(config).filter(({ fstype }) => STORAGE_TYPE.test(fstype));
+  const points = new Set([mountPointOf(storage), ...others.map(({ target }) => target)]);
   const files = [
     ...REMOUNT_UNITS.map((unit) => ({ path: unitFile(unit), content: unitFor(template(unit), account) })),
     // Root runs a copy, since the program's own files may belong to another user.
     { path: `${ETC}/remount.sh`, content: readFileSync(packagePath("deploy/remount.sh")) },
-    { path: MOUNT_POINT_FILE, content: `${mountPointOf(storage)}\n` },
+    { path: MOUNT_POINT_FILE, content: [...points].map((point) => `${point}\n`).join("") },
   ];
   return files.map((file) => ({ ...file, mode: 0o644, isShown: true }));
 }

@@ -100,6 +100,10 @@ export class ServedShares {
     return [...ofUnserved, ...this.all.flatMap((monitor) => monitor.conditions())];
   }
 
+  serves(share: string): boolean {
+    return this.entries.get(share)?.monitor.unserved === "";
+  }
+
   async untilActive(share: string): Promise<void> {
     await this.entries.get(share)?.monitor.untilActive();
   }

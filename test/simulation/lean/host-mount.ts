@@ -62,6 +62,7 @@ export class HostMount {
   point(later: (step: () => void) => Promise<void>, fail: (violation: Violation) => void): MountPoint {
     const stored = () => this.stored;
     return {
+      path: "/srv/holdfast",
       get clients() {
         return stored();
       },

@@ -60,6 +60,8 @@ export class Mounts {
       runtime,
       storage: { ownClients },
       point: host.point((step) => this.program(node, step), fail),
+      others: () => [],
+      isInUse: () => true,
       isStalled: () => lease.isStalled,
       wasFenced: () => (evictionsOf(replica.state, node.name)[0]?.revision ?? 0) > openedRevision,
     });
