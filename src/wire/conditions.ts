@@ -110,6 +110,8 @@ export const CONDITIONS = {
   CLIENT_NETWORK_LOST: row("warning", "A host reaches no other host in the clients' network, and takes no virtual IP.", "check its link"),
   CLIENT_LINK_BROKEN: row("warning", "Two hosts do not reach each other in the clients' network.", "check the network between the two"),
   VIRTUAL_IP_MISPLACED: row("warning", "A virtual IP is not on the host for which it is planned.", "systemctl status keepalived, on each host"),
+  VRRP_RULES_MISSING: row("warning", "A host lacks the rules of nftables that keep it from resetting clients' connections when it wakes from a pause.", "nft --file /etc/holdfast/vrrp.nft, on that host"),
+  ARP_ANNOUNCE_UNSET: row("warning", "A host would name a virtual IP in its ARP requests when it wakes from a pause, and so draw clients.", "set arp_announce to 2 on the interface, and install the host's bundle again"),
   VIRTUAL_IPS_UNBALANCED: row("warning", "The virtual IPs have been spread unevenly for two minutes.", "holdfast addresses balance"),
 } as const;
 

@@ -21,7 +21,7 @@ for key in ExecStartPost ExecReload ExecStopPost; do
   sed -n "s|^$key=-||; T; s|/etc/holdfast|/run|p" <<<"$DROP_IN" | sh -e
   rules | diff before -
 done
-grep -o 'daddr [0-9.]*' before`;
+grep -o 'daddr [0-9.]*' before | uniq`;
 
 describe("the protection of clients against a host that wakes up", () => {
   const plan = labPlan({ hasVirtualIp: true, virtualIps: VIRTUAL_IPS.slice(0, 2) });

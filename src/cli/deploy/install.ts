@@ -39,6 +39,7 @@ import {
   KEEPALIVED_UNIT,
   RULE,
   unitFile,
+  VRRP_RULES,
 } from "./installed-files.js";
 import { completeKeepalived, KEEPALIVED_CONF, vrrpPeers, vrrpWarnings } from "./keepalived.js";
 import { mountOrderFiles } from "./mount-order.js";
@@ -51,7 +52,7 @@ import { template } from "./template.js";
 import { attempt, interfaceFor, requirePorts, unfit } from "./this-host.js";
 import { keepOriginalKeepalived } from "./uninstall-keepalived.js";
 import { turnOff, unitFor } from "./units.js";
-import { vrrpRuleFiles } from "./vrrp-rules.js";
+import { loadVrrpRules, vrrpRuleFiles } from "./vrrp-rules.js";
 
 /** Options of `holdfast install`. */
 export interface InstallOptions {
@@ -96,7 +97,9 @@ export async function install(context: CliContext, path: string, options: Instal
   const mustPromote = config.cluster.join && (!isRunning || (await roleOf(context, config)) === "learner");
   // A restart would move the virtual IP.
   const ofKeepalived =
-    site.virtualIp === undefined ? [] : service(KEEPALIVED_UNIT, writes(KEEPALIVED), "reload");
+    site.virtualIp === undefined
+      ? []
+      : [...service(KEEPALIVED_UNIT, writes(KEEPALIVED), "reload"), ...loadVrrpRules(writes(VRRP_RULES))];
   // The plan gives a node new addresses as soon as it has registered with them.
   const isKeepalivedFirst = isRunning && Array.isArray(site.virtualIp);
   const changes = [

@@ -1,4 +1,5 @@
 import { readdirSync, readFileSync } from "node:fs";
+import { KEEPALIVED, VRRP_RULES } from "../../node/virtual-ips/wake-up-guard.js";
 import { HOST_CONTEXT } from "../context-file.js";
 import { ETC, FENCE_KEYRING, MONITORS_UNITS, REMOUNT_UNITS, TLS, UNITS } from "./bundle.js";
 import { type Change, file, type WantedFile } from "./changes.js";
@@ -14,10 +15,9 @@ export const dropInFile = (unit: string): string => unitFile(`${unit}.d/holdfast
 export const isDropIn = (path: string): boolean => /^\/etc\/systemd\/system\/[^/]+\.d\/[^/]+$/.test(path);
 export const CONFIG = `${ETC}/node.yaml`;
 export const RULE = `${ETC}/${NFS_RULE}`;
-export const VRRP_RULES = `${ETC}/vrrp.nft`;
+export { KEEPALIVED, VRRP_RULES };
 export const WRITTEN_BY_INSTALL = "# Written by holdfast install.\n";
 export const CHECKSUMS = `${ETC}/checksums`;
-export const KEEPALIVED = "/etc/keepalived/keepalived.conf";
 export const KEEPALIVED_UNIT = "keepalived.service";
 export const GLUSTERD_DROP_IN = unitFile("glusterd.service.d/holdfast-socket.conf");
 

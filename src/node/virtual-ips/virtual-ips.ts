@@ -9,6 +9,7 @@ import { AddressHolder, type HolderParts } from "./holder.js";
 import type { AddressHost } from "./host.js";
 import { AddressPlanner } from "./planner.js";
 import type { Standing } from "./priority.js";
+import { GUARD_CHECK_MS, WakeUpGuard } from "./wake-up-guard.js";
 import { CLUSTER, type Condition, condition } from "../../wire/conditions.js";
 
 /** For what has no event, such as the start of a fence or a new leader. */
@@ -37,6 +38,7 @@ export class VirtualIps {
   private readonly holder: AddressHolder | null = null;
   /** Null if the clients are in the hosts' network. */
   private readonly clients: ClientNetwork | null = null;
+  private readonly guard = new WakeUpGuard();
 
   constructor(private readonly parts: Parts) {
     const { config, replica, runtime, host } = parts;
@@ -88,11 +90,14 @@ export class VirtualIps {
     });
     const { clients } = this;
     const stopProbes = clients && every(runtime.scheduler, PROBE_MS, () => clients.round());
+    const held = () => this.states().flatMap(({ address, held }) => (held ? [address] : []));
+    const stopGuard = this.holder && every(runtime.scheduler, GUARD_CHECK_MS, () => this.guard.check(held()));
     const stopReports = replica.onPeerFrame((from, { clientNetwork }) => {
       if (clientNetwork) clients?.received(from, clientNetwork);
     });
     return () => {
       stopProbes?.();
+      stopGuard?.();
       stopReports();
       stopTimer();
       stopEvents();
@@ -132,7 +137,7 @@ export class VirtualIps {
   conditions(): Condition[] {
     const virtualIps = this.states();
     if (virtualIps.length === 0) return [];
-    const found = this.clients?.conditions() ?? [];
+    const found = [...(this.clients?.conditions() ?? []), ...this.guard.conditions()];
     for (const { address, held, planned } of virtualIps)
       if (
         held &&
