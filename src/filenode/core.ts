@@ -97,6 +97,8 @@ export class NodeCore {
   onUnattended: (peer: PeerInfo, attach: v1.IAttachRequest) => void = () => {};
   /** Set by what revokes permissions, see `FileNode.identityChanged`. */
   onIdentityChanged: (sessionId: number) => void = () => {};
+  /** Set by what revokes permissions. True if a handle of session `from` goes on in `to` whatever its rights are here. */
+  sparesHandle: (from: number, to: number) => boolean = () => false;
   readonly accounts: Accounts;
   readonly sessionWaits = new SessionWaits();
   readonly pauses: Pauses;

@@ -18,6 +18,8 @@ export interface RevocationParts {
   readonly core: NodeCore;
   readonly users: Pick<Users, "isLoginRecordValid" | "onChange">;
   readonly rights: Pick<Rights, "rightOf" | "onChange"> & Partial<Pick<Rights, "exposures" | "catalog">>;
+  /** True while another node has other permissions in its files. */
+  permissionsDiffer?(): boolean;
 }
 
 const LOOK_EVERY_MS = 250;
@@ -28,21 +30,31 @@ const SLICE_HANDLES = 1_000;
 /**
  * Ends the sessions of this node whose login is revoked, and closes the handles that their principal could not open any more,
  * connected or not. It looks at all sessions after a change of users or rights, and at each one that comes here.
+ *
+ * A session that comes from another node may have a right from that node's files, which this host has yet to get. So it keeps its
+ * handles until all nodes have the same files, or the permissions change here. Its calls are denied meanwhile.
  */
 export class Revocation {
   /** Sessions to be looked at. One stays until nothing is found, so what the log rejects is tried again. */
   private suspects = new Set<number>();
   private allSuspect = true;
+  /** Sessions that have come here since the permissions last changed, and have not been looked at. */
+  private readonly arrivals = new Set<number>();
   private readonly busy = new Set<number>();
   private readonly ends: (() => void)[];
 
   constructor(private readonly parts: RevocationParts) {
     const { runtime, replica, core, users, rights } = parts;
     core.onIdentityChanged = (id) => void this.suspects.add(id);
+    core.sparesHandle = (from, to) => this.spares(from, to);
     const suspectAll = () => void (this.allSuspect = true);
+    const changed = () => {
+      this.arrivals.clear();
+      suspectAll();
+    };
     this.ends = [
-      users.onChange(suspectAll),
-      rights.onChange(suspectAll),
+      users.onChange(changed),
+      rights.onChange(changed),
       replica.onResync(suspectAll),
       replica.onEvents((events) => events.forEach((event) => this.heard(event))),
       every(runtime.scheduler, LOOK_EVERY_MS, () => this.look()),
@@ -53,10 +65,20 @@ export class Revocation {
     for (const end of this.ends) end();
   }
 
+  /** An SMB client reconnects its handles in a new session, which is then spared like the one that has come here. */
+  private spares(from: number, to: number): boolean {
+    if (!this.arrivals.has(from) || !this.parts.permissionsDiffer?.()) return false;
+    this.arrivals.add(to);
+    this.suspects.add(to);
+    return true;
+  }
+
   // A logon or an open may have been judged before a change, and reach the log after it.
   private heard({ kind, session, handle }: v1.IEvent): void {
     const arrives = kind === EventKind.sessionOpened || kind === EventKind.sessionMoved;
     if (arrives && session?.owner === this.parts.core.node) this.suspects.add(session.id ?? 0);
+    if (kind === EventKind.sessionMoved && session?.owner === this.parts.core.node)
+      this.arrivals.add(session.id ?? 0);
     if ((kind !== EventKind.handleOpened && kind !== EventKind.handleChanged) || !handle) return;
     const opener = this.parts.replica.state.session(handle.sessionId ?? 0);
     if (opener?.owner !== this.parts.core.node) return;
@@ -73,9 +95,12 @@ export class Revocation {
     const suspects = this.suspects;
     this.suspects = new Set();
     let sinceMs = runtime.clock.monotonicMs();
+    const sparesArrivals = this.arrivals.size > 0 && this.parts.permissionsDiffer?.() === true;
+    if (!sparesArrivals) this.arrivals.clear();
     for (const id of suspects) {
       const session = replica.state.session(id);
-      if (this.busy.has(id)) this.suspects.add(id);
+      if (session?.owner !== core.node) this.arrivals.delete(id);
+      if (this.busy.has(id) || this.arrivals.has(id)) this.suspects.add(id);
       else if (session?.owner === core.node) void this.judge(session);
       if (runtime.clock.monotonicMs() - sinceMs < SLICE_MS) continue;
       await sleep(runtime.scheduler, 0);

@@ -27,6 +27,7 @@ import type { WatchdogClient } from "./watchdog.js";
 import type { GrpcServer } from "../rpc/server/server.js";
 import { LinkWatch } from "./shares/link-watch.js";
 import { monitorFactory, startShares } from "./shares/open-shares.js";
+import { labelPermissions, permissionsDiffer } from "./permissions-label.js";
 import { protocolsOf } from "./protocols.js";
 import { Revocation } from "./revocation.js";
 import type { Rights } from "./rights.js";
@@ -256,7 +257,13 @@ async function startFileNode(parts: FileNodeParts, grpc: GrpcServer, role: Coord
     added: () => lease.incarnation > 0 && parts.watchdogClient.begin(),
   });
   if (fence !== null) fence.serves = (share) => served.serves(share);
-  parts.rights.onChange(() => served.follow());
+  const followPermissions = () => {
+    labelPermissions(labels, parts.rights.sharesInFile, parts.users.digest);
+    served.follow();
+  };
+  followPermissions();
+  // A change of the users is a change of the rights too.
+  parts.rights.onChange(followPermissions);
   if (config.fence.copyOnTakeover)
     log.warn(
       {
@@ -286,7 +293,14 @@ async function startFileNode(parts: FileNodeParts, grpc: GrpcServer, role: Coord
       return rights.exposures;
     },
   });
-  const revocation = new Revocation({ runtime, replica, core: fileNode.core, users, rights });
+  const revocation = new Revocation({
+    runtime,
+    replica,
+    core: fileNode.core,
+    users,
+    rights,
+    permissionsDiffer: () => permissionsDiffer(replica.state, labels),
+  });
   let hasStarted = false;
   const listeners: ClientListener[] = [];
   const protocols = protocolsOf({

@@ -55,7 +55,9 @@ async function pathKnown(
 }
 
 /** Permissions may have changed since the handle was opened. */
-function mayTakeUp(core: NodeCore, call: Call, { share, grantedAccess }: v1.IHandleRecord): void {
+function mayTakeUp(core: NodeCore, call: Call, { share, grantedAccess, sessionId }: v1.IHandleRecord): void {
+  // A client gives up a handle whose reconnect is denied. Each call on the handle is authorized all the same.
+  if (core.findVfs(share ?? "") !== undefined && core.sparesHandle(sessionId ?? 0, call.session.id)) return;
   const use = useOf({ desiredAccess: grantedAccess ?? 0, disposition: v1.Disposition.OPEN });
   checkIngress(core, call, share ?? "");
   resolveShare(core, core.identityOf(call.session), share ?? "", use);

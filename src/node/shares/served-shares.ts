@@ -5,6 +5,7 @@ import { every } from "../../runtime/wait.js";
 import type { Vfs } from "../../vfs/api.js";
 import type { ShareMonitor } from "../../vfs/shares/monitor.js";
 import { v1 } from "../../wire/index.js";
+import { PERMISSIONS_LABEL } from "../permissions-label.js";
 import type { Share } from "./share-catalog.js";
 import { type Condition, conditionIf, ofShare } from "../../wire/conditions.js";
 
@@ -248,14 +249,15 @@ export class ServedShares {
     this.parts.lease.dropShare(entry.monitor.share);
   }
 
-  /** True if the node's record names the shares that it serves, or its first registration will. */
+  /** True if the node's record names the shares that it serves and their permissions, or its first registration will. */
   private publish(): boolean {
     const { node, replica, lease, labels } = this.parts;
     if (lease.incarnation === 0) return true;
     const record = replica.state.node(node);
     const shares = this.names;
     if (this.isPublishing || record?.incarnation !== lease.incarnation) return false;
-    if (record.shares.join("/") === shares.join("/")) return true;
+    const hasPermissions = record.labels?.[PERMISSIONS_LABEL] === labels[PERMISSIONS_LABEL];
+    if (hasPermissions && record.shares.join("/") === shares.join("/")) return true;
     if (record.status !== v1.NodeStatus.NODE_UP) return false;
     this.isPublishing = true;
     void replica

@@ -40,6 +40,7 @@ describe("revocation over SMB", () => {
   let world: SmbWorld;
   let admin: UsersAdmin;
   let annasRight: ShareRight;
+  let permissionsDiffer: boolean;
   const rightsChange = new Subscribers();
   const rights = {
     rightOf: (who: Identity | string) =>
@@ -54,7 +55,14 @@ describe("revocation over SMB", () => {
     const users = given ?? (await Users.open(undefined, runtime));
     if (given === undefined) followUsers(users, replica);
     const core = world.nodes.get(name)?.node.core ?? assert.fail();
-    void new Revocation({ runtime, replica, core, users, rights });
+    void new Revocation({
+      runtime,
+      replica,
+      core,
+      users,
+      rights,
+      permissionsDiffer: () => permissionsDiffer,
+    });
     const parts = { nodeName: name, replica, clock: runtime.clock, timeoutMs: 1_000 };
     admin = new UsersAdmin({ ...parts, users, unguarded: undefined });
     return { ...server, users };
@@ -80,6 +88,7 @@ describe("revocation over SMB", () => {
   beforeEach(async () => {
     world = new SmbWorld();
     annasRight = "write";
+    permissionsDiffer = false;
     n1 = await start("n1");
     await passwd("anna", PASSWORD);
     await passwd("ben", PASSWORD);
@@ -171,6 +180,24 @@ describe("revocation over SMB", () => {
     await pass();
     assert.equal(handles(), 0);
   });
+
+  for (const [until, end] of Object.entries<() => unknown>({
+    "all nodes have the same": () => (permissionsDiffer = false),
+    "its permissions change": () => rightsChange.tell(),
+  }))
+    it(`spares a handle from a node with other permissions until ${until}`, async () => {
+      await start("n2");
+      await (await client(n1)).create("a.txt", persistent(1));
+      await pass();
+      permissionsDiffer = true;
+      annasRight = "none";
+      world.lose("n1");
+      await pass();
+      assert.equal(handles(), 1);
+      end();
+      await pass();
+      assert.equal(handles(), 0);
+    });
 
   it("closes only what writes when a writer becomes a reader", async () => {
     const anna = await client(n1);
