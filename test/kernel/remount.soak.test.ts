@@ -22,6 +22,18 @@ const FSTAB = {
   fuse: `none ${MOUNT} fuse.ceph ceph.id=n1,_netdev,nofail 0 0`,
   kernel: `:/ ${MOUNT} ceph name=n1,_netdev,nofail 0 0`,
 };
+/** Like Debian's ifupdown, it takes the link down at a shutdown, as soon as the order of the units allows. */
+const NETWORK_UNIT = `[Unit]
+Description=The uplink
+DefaultDependencies=no
+Wants=network.target
+Before=network.target network-online.target shutdown.target
+Conflicts=shutdown.target
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStop=ip link set uplink down
+`;
 
 describe("a host on CephFS under systemd", function () {
   this.timeout(2 * WITHIN_MS);
@@ -118,5 +130,21 @@ describe("a host on CephFS under systemd", function () {
     storage.signal(/^ceph-osd/, "SIGCONT");
     await served;
     assert.deepEqual([await pid(), await sh(`findmnt -no FSTYPE ${MOUNT}`)], [before, "ceph"]);
+  });
+
+  it("leaves no session at the MDS when it is powered off", async () => {
+    await reboot(FSTAB.fuse);
+    await serves("last");
+    await sh(`printf '${NETWORK_UNIT}' >/etc/systemd/system/uplink.service; systemctl start uplink`);
+    const sessions = async () =>
+      (JSON.parse(await storage.must(["ceph", "tell", `mds.${CEPH_FS}:0`, "client", "ls"])) as unknown[])
+        .length;
+    assert.equal(await sessions(), 1);
+    // The guest may end before it responds.
+    await guest.run(["systemctl", "poweroff", "--no-block"]).catch(() => undefined);
+    const isOff = () => /Power down|System halted|Powering off/.test(guest.console());
+    await until("the guest is off", WITHIN_MS, isOff, POLL_MS);
+    assert.match(guest.console(2_000), /Stopped .*The uplink/);
+    assert.equal(await sessions(), 0, guest.console(200));
   });
 });

@@ -7,10 +7,11 @@ import { seedOr } from "../soak.js";
 import { type Event, EVENTS } from "./bad-month/events.js";
 import { Month, PROGRAMS } from "./bad-month/month.js";
 
+const KINDS = Object.keys(EVENTS).length;
 const SITES: [where: string, events: number, options: DeploymentOptions][] = [
   ["CephFS elsewhere", 30, { storage: "ceph" }],
-  ["Ceph on the same hosts", 10, { storage: "ceph", isColocated: true, objectStore: "bluestore" }],
-  ["GlusterFS", 10, { storage: "gluster" }],
+  ["Ceph on the same hosts", KINDS, { storage: "ceph", isColocated: true, objectStore: "bluestore" }],
+  ["GlusterFS", KINDS, { storage: "gluster" }],
 ];
 
 for (const [where, count, options] of SITES)
@@ -29,7 +30,7 @@ for (const [where, count, options] of SITES)
       while (events.length < count) events.push(...prng.shuffle(Object.entries<Event>(EVENTS)));
       for (const [name, event] of events.slice(0, count)) {
         const host = prng.pick(site().hosts);
-        await month.through(`${name} (${host.name})`, () => event(site(), host, prng));
+        await month.through(`${name} (${host.name})`, () => event(site(), host, prng, month));
       }
       await month.end();
     });

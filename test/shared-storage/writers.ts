@@ -42,8 +42,10 @@ const KEEPALIVE_MS = 1_000;
 
 /** A client with one file that it writes to. Its calls end when they are acknowledged, over as many connections as that takes. */
 export interface Client {
-  /** The file, in share `demo`. */
+  /** The file. */
   readonly name: string;
+  /** Default: `demo`. */
+  readonly share?: string;
   write(offset: number, data: Buffer): Promise<void>;
   close(): Promise<void>;
 }
@@ -53,12 +55,18 @@ interface LockingClient extends Client {
 }
 
 /** A library client whose session begins at the first of `nodes`, with a persistent handle and a lock. */
-export async function libraryClient(name: string, node: string, tls?: ClientTls): Promise<Client> {
+export async function libraryClient(
+  name: string,
+  node: string,
+  tls?: ClientTls,
+  share = "demo",
+): Promise<Client> {
   const session = await connect({ nodes: [node], deadlineMs: WITHIN_MS, ...(tls && { tls }) });
-  const handle = await session.open(`demo:/${name}`, { disposition: "create" });
+  const handle = await session.open(`${share}:/${name}`, { disposition: "create" });
   await handle.lock({ offset: LOCKED_BYTE, length: 1 });
   return {
     name,
+    share,
     write: (offset, data) => handle.write(offset, data),
     close: () => session.close(),
   };
@@ -209,7 +217,7 @@ export async function assertStands(
   const session = await connect({ nodes: [node], deadlineMs: WITHIN_MS, ...(tls && { tls }) });
   for (const { client, content } of writers)
     assert.ok(
-      content.equals(await contentOf(session, `demo:/${client.name}`)),
+      content.equals(await contentOf(session, `${client.share ?? "demo"}:/${client.name}`)),
       `${client.name}, read at ${node}: ${why}`,
     );
   await session.close();

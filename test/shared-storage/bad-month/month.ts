@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { connect, type Session } from "../../../src/client/index.js";
+import type { ConditionCode } from "../../../src/wire/conditions.js";
 import { Writer as KernelWriter } from "../../kernel/writer.js";
 import { CLIENT_VIRTUAL_IPS, NFS_PORT, PORTS, VIRTUAL_IP } from "../../lab/addresses.js";
 import { must, shell } from "../../lab/bare-hosts.js";
@@ -11,6 +12,7 @@ import { PASSWORD } from "../../lab/lab.js";
 import { WITHIN_MS } from "../../lab/processes.js";
 import { until } from "../../until.js";
 import { grpcOf } from "../failures.js";
+import { NewFiles } from "./new-files.js";
 import {
   allWrite,
   assertStands,
@@ -23,6 +25,12 @@ import {
 
 export const PROGRAMS = { nft: "nftables", "systemd-socket-activate": "systemd" };
 
+/** A second mount of the storage, below the first. It has the share `archive`. */
+export const SECOND_MOUNT = `${MOUNT}/archive`;
+export const UNUSED_SHARE = `${MOUNT}/unused`;
+
+/** Far below the minute for which an MDS keeps the capabilities of a client that has vanished. */
+const SERVES_WITHIN_MS = 20_000;
 const WHOLE_WITHIN_MS = 30_000;
 /** A node can be ready for a moment before a fence that has begun hits it. */
 const STEADY_MS = 3_000;
@@ -36,13 +44,19 @@ export class Month {
   private readonly writers: Writer[] = [];
   private readonly kernelWriters: KernelWriter[] = [];
   private rival: Session | undefined;
+  private resting: Host | undefined;
   private readonly late: string[] = [];
 
-  constructor(private readonly site: Deployment) {}
+  private readonly newFiles: NewFiles;
+
+  constructor(private readonly site: Deployment) {
+    this.newFiles = new NewFiles(site);
+  }
 
   async begin(): Promise<void> {
     const { site } = this;
     await site.setUp({ "ports.nfs": NFS_PORT, "settings.shares.0.nfs": "10.78.0.0/24=user:anna" });
+    await this.addShares();
     for (const [i, address] of CLIENT_VIRTUAL_IPS.entries()) {
       const clients = [await smbClient(`smb-${i}`, address), await nfsClient(`nfs-${i}`, address)];
       if (i === 0) clients.push(davClient("dav/file", String(site.tls.ca), address));
@@ -52,10 +66,53 @@ export class Month {
       }
     }
     for (const host of site.hosts)
-      this.writers.push(
-        new Writer(await libraryClient(`library-${host.name}`, grpcOf(host), site.tls), PACE_MS),
-      );
+      for (const share of ["demo", "archive"]) {
+        const client = await libraryClient(`${share}-${host.name}`, grpcOf(host), site.tls, share);
+        this.writers.push(new Writer(client, PACE_MS));
+      }
     await allWrite(this.writers);
+    await this.newFiles.inNewDirectories(site.hosts);
+  }
+
+  /** As an operator adds a mount to a cluster that runs: `status` warns of it until the remount unit knows it. */
+  private async addShares(): Promise<void> {
+    const { site } = this;
+    const onAll = (act: (host: Host) => Promise<unknown>) => Promise.all(site.hosts.map(act));
+    await onAll((host) =>
+      site.quietly(
+        host,
+        `mkdir -p ${SECOND_MOUNT}; line=$(sed -n 's| ${MOUNT} | ${SECOND_MOUNT} |p' /etc/fstab); echo "$line" >>/etc/fstab
+        mount ${SECOND_MOUNT}`,
+      ),
+    );
+    await must(
+      site.hosts[0] as Host,
+      `install -d -o holdfast -g holdfast ${UNUSED_SHARE} ${SECOND_MOUNT}/old`,
+    );
+    await must(site.operator, `holdfast shares add unused; holdfast shares add archive ${SECOND_MOUNT}/old`);
+    await this.untilWarnsOf("MOUNT_WOULD_NOT_RETURN", true);
+    await onAll((host) => must(host, "holdfast install --remount-unit"));
+    await this.untilWarnsOf("MOUNT_WOULD_NOT_RETURN", false);
+  }
+
+  async untilWarnsOf(code: ConditionCode, warns: boolean): Promise<void> {
+    const status = async () => {
+      const { stdout } = await shell(this.site.operator, "holdfast status -o json");
+      assert.ok(stdout !== "" && stdout.includes(code) === warns, stdout);
+      return true;
+    };
+    await until(`status ${warns ? "shows" : "drops"} ${code}`, WITHIN_MS, status, POLL_MS);
+  }
+
+  /** During an event: all clients write, and each host but `impaired` creates files where others did last. */
+  async assertServes(impaired?: Host): Promise<void> {
+    await this.untilStorageWorks();
+    const beganMs = performance.now();
+    const hosts = this.site.hosts.filter((host) => host !== impaired && host !== this.resting);
+    await Promise.all([allWrite(this.writers), this.newFiles.inOthersDirectories(hosts)]);
+    const tookMs = performance.now() - beganMs;
+    console.log(`      meanwhile, all clients were served within ${seconds(tookMs)}`);
+    assert.ok(tookMs <= SERVES_WITHIN_MS, `clients waited ${seconds(tookMs)}`);
   }
 
   async addLinuxClients(): Promise<void> {
@@ -90,13 +147,16 @@ export class Month {
     const endedMs = performance.now();
     const wholeMs = (await this.untilWhole()) - endedMs;
     await Promise.all([allWrite(this.writers), ...this.kernelWriters.map((writer) => writer.progress())]);
+    const serving = this.site.hosts.filter((host) => host !== this.resting);
+    const createMs = await this.newFiles.inOthersDirectories(serving);
+    await this.newFiles.inNewDirectories(serving);
     const [slowest] = all.toSorted((a, b) => b.longestMs - a.longestMs) as [Writer | KernelWriter];
     const client = slowest instanceof Writer ? slowest.client.name : slowest.name;
     console.log(
-      `      ${name}, for ${seconds(endedMs - beganMs)}: whole after ${seconds(wholeMs)}; longest wait ${seconds(slowest.longestMs)} (${client})`,
+      `      ${name}, for ${seconds(endedMs - beganMs)}: whole after ${seconds(wholeMs)}; longest wait ${seconds(slowest.longestMs)} (${client}); new files in ${seconds(createMs)}`,
     );
     for (const writer of this.writers) writer.assertWorks();
-    if (wholeMs > WHOLE_WITHIN_MS) this.late.push(name);
+    if (wholeMs > WHOLE_WITHIN_MS || createMs > SERVES_WITHIN_MS) this.late.push(name);
     await this.assertLocksStand();
   }
 
@@ -106,6 +166,7 @@ export class Month {
     const host = hosts[(await Promise.all(hosts.map(stateOf))).indexOf("serves")] as Host;
     await Promise.all(this.writers.map((writer) => writer.stop()));
     await assertStands(this.writers, grpcOf(host), "an acknowledged write is lost", tls);
+    await this.newFiles.assertStand(host);
     for (const writer of this.kernelWriters) {
       const { acknowledged, name } = writer;
       const read = () => must(host, `dd if=${MOUNT}/demo/${name} iflag=direct bs=1M status=none`);
@@ -139,7 +200,7 @@ export class Month {
       return performance.now() - sinceMs >= STEADY_MS;
     };
     await until("the cluster is whole", WITHIN_MS, isSteady, POLL_MS);
-    const resting = this.site.hosts[states.indexOf("rests")];
+    const resting = (this.resting = this.site.hosts[states.indexOf("rests")]);
     if (resting !== undefined) {
       const { stdout } = await shell(this.site.operator, "holdfast status -o json");
       if ((await stateOf(resting)) === "rests") assert.match(stdout, /rests until \d{4}-/);
