@@ -106,7 +106,7 @@ bench-stores: build ## measure the journal against RocksDB; ROUNDS=n DIR=directo
 release: build ## run the soak, measure the figures and record the fixtures, as root; goes on where it stopped; VERSION=X.Y.Z AGAIN=figures|fixtures
 	@$(NODE) dist/test/release/main.js "$(VERSION)" "$(AGAIN)"
 
-record: build ## record the logs and files that a release writes, for the upgrade tests; RELEASE=commit ONLY=files|logs
+record: build ## record the logs and files that a release writes, for the upgrade tests; RELEASE=commit ONLY=files|logs|host
 	@$(NODE) dist/test/upgrade/recorder/main.js "$(RELEASE)" "$(ONLY)"
 
 picture: build ## take the README's picture of the console after a node was killed; needs chromium; PNG=file BASE_PORT=7401

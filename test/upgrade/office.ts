@@ -9,6 +9,7 @@ import { FileType } from "../../src/protocols/nfs/wire/opcodes.js";
 import { freePorts, type TestCluster } from "../integration/cluster.js";
 import { NfsTalker, overTcp } from "../protocols/nfs/client.js";
 import * as ops from "../protocols/nfs/operations.js";
+import { importTree } from "./host-files.js";
 import { type Plain, plain } from "./recorded.js";
 import type { ClientLibrary } from "./work.js";
 
@@ -19,6 +20,8 @@ const ACLS = 5;
 const NFS = 10;
 const MODES = 11;
 export const PORTABLE_TREES = 12;
+/** The first one whose nodes note that they have checked the links of an import. */
+export const CHECKED_LINKS = 13;
 /** Leaves no room for the prefix of an owner record, which is then named by a hash. */
 const LONG_NAME = "n".repeat(250);
 const STREAM = "demo:/plan.txt/.holdfast-streams/Zone.Identifier";
@@ -31,7 +34,11 @@ const HOME_FILES = {
 };
 
 /** The directories of the shares, below the cluster's. */
-export const shareDirectories = (version: number) => (version < MODES ? ["share"] : ["share", "home"]);
+export const shareDirectories = (version: number) => [
+  "share",
+  ...(version < MODES ? [] : ["home"]),
+  ...(version < CHECKED_LINKS ? [] : ["imported"]),
+];
 
 /** Runs a command of some program with this input, and returns what it printed. */
 export type Command = (args: readonly string[], input?: string) => string;
@@ -63,6 +70,10 @@ export class Office {
         const nfs = [{ from: "127.0.0.1", squash: "none", secure: false }];
         shares.push({ name: "home", path, adopt: "always", modes: true, nfs });
       }
+      if (version >= CHECKED_LINKS) {
+        const path = join(cluster.folder, "imported");
+        shares.push({ name: "imported", path, adopt: "always", modes: true, followSymlinks: true });
+      }
       const listeners = {
         smb: { listen: `127.0.0.1:${smbPort}` },
         dav: { listen: `127.0.0.1:${davPort}` },
@@ -89,6 +100,12 @@ export class Office {
       users("gid", "sales", "3000");
     }
     return users("token", "anna", "phone").trim();
+  }
+
+  /** Before the nodes start. */
+  importShare(command: Command): void {
+    const { folder } = this.cluster;
+    if (this.version >= CHECKED_LINKS) importTree(command, join(folder, "imported"), join(folder, "undo"));
   }
 
   async makeFiles(command: Command, library: ClientLibrary): Promise<void> {
@@ -178,6 +195,9 @@ export class Office {
         seen["a link with a long name"] = [owner, owner_group];
       });
     }
+    if (this.version >= CHECKED_LINKS)
+      for (const user of ["anna", "ben"])
+        seen[`${user} gets imported/link`] = (await this.dav(user, PASSWORD, "GET", "imported/link")).status;
     return plain(seen) as Plain;
   }
 

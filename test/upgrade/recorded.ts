@@ -3,6 +3,7 @@ import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { gunzipSync, gzipSync } from "node:zlib";
+import type { Tokens } from "./keys-and-tokens.js";
 
 /** Written by earlier programs, and opened by every later one. */
 export const DATA = fileURLToPath(new URL("../../../test/data/", import.meta.url));
@@ -24,6 +25,8 @@ export function recordingOf(commit: string) {
     files: join(directory, "files.json.gz"),
     /** `Expected`. */
     expected: join(directory, "expected.json"),
+    /** `HostFiles`. */
+    host: join(directory, "host.json"),
   };
 }
 
@@ -55,6 +58,8 @@ export interface Expected {
   readonly token: string;
   /** What clients saw of the share. */
   readonly seen: Plain;
+  /** From cluster version 13 on. */
+  readonly tokens?: Tokens | undefined;
 }
 
 export function expectedOf(commit: string): Expected {

@@ -9,6 +9,7 @@ import { PosixVfs } from "../../src/vfs/posix-vfs.js";
 import { protectionDoubt } from "../../src/vfs/shares/protection.js";
 import { until } from "../until.js";
 import { run, TestCluster } from "../integration/cluster.js";
+import { assertKeysGoOn, assertTokensFence } from "./keys-and-tokens.js";
 import { Office, PORTABLE_TREES, shareDirectories } from "./office.js";
 import { expectedOf, type Plain, readCompressed, recordedReleases, recordingOf } from "./recorded.js";
 import { type Tree, writeTree } from "./tree.js";
@@ -16,7 +17,7 @@ import { type Tree, writeTree } from "./tree.js";
 for (const commit of recordedReleases())
   describe(`a node with the snapshot, the users file and the share of release ${commit}`, function () {
     this.timeout(300_000);
-    const { version, snapshot, token, seen } = expectedOf(commit);
+    const { version, snapshot, token, seen, tokens } = expectedOf(commit);
     let cluster: TestCluster;
     let file: string;
 
@@ -73,4 +74,11 @@ for (const commit of recordedReleases())
           assert.equal((await vfs.stat(name, { posix: true }))?.posix?.uid, 2001, `${name} in a copy`);
       });
     });
+
+    // These use the node that the test above has started.
+    if (tokens === undefined) return;
+    const nodes = () => cluster.endpoints.split(",");
+    it("keeps the responses and the epochs of its resume keys", () =>
+      assertKeysGoOn(present, nodes(), tokens));
+    it("keeps its fencing tokens", () => assertTokensFence(present, nodes(), tokens));
   });

@@ -3,8 +3,11 @@ import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { loadSnapshot, openSnapshot } from "../../src/recovery/snapshot-file.js";
+import { LINKS_CHECKED } from "../../src/vfs/inode-records.js";
 import { assertLists, assertSame, opened, readDirectory, replayed } from "./directory.js";
+import { assertResolves, ORDERED_KEYS } from "./keys-and-tokens.js";
 import { assertReplays, commandsIn } from "./logs.js";
+import { CHECKED_LINKS } from "./office.js";
 import { expectedOf, readCompressed, type RecordedLogs, recordedReleases, recordingOf } from "./recorded.js";
 import { LATEST_RELEASE } from "./release-program.js";
 import { type Tree, writeTree } from "./tree.js";
@@ -17,7 +20,7 @@ for (const commit of recordedReleases())
   describe(`what release ${commit} wrote`, () => {
     const { commands, runs } = readCompressed<RecordedLogs>(recordingOf(commit).logs);
     const files = readCompressed<Tree>(recordingOf(commit).files);
-    const { stored, listed } = expectedOf(commit);
+    const { version, stored, listed } = expectedOf(commit);
     let directory: string;
     beforeEach(() => {
       directory = mkdtempSync(join(tmpdir(), "holdfast-release-"));
@@ -48,10 +51,17 @@ for (const commit of recordedReleases())
       const replica = await opened(join(directory, "n1", "db"), 1);
       try {
         assertLists(replica.state, listed);
+        if (version < ORDERED_KEYS) return;
+        await assertResolves(replica.state);
+        assert.equal(replica.state.node("n3")?.fencing, true);
       } finally {
         await replica.stop();
       }
     });
+
+    if (version >= CHECKED_LINKS)
+      it("the mark of checked links is where nodes look for it, so they do not walk the share again", () =>
+        assert.ok(files.some(({ path }) => path === `imported/${LINKS_CHECKED}`)));
 
     it("a snapshot loads with the same", async () => {
       await writeTree(files, "snapshot", directory);

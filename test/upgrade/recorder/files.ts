@@ -1,12 +1,14 @@
 /** Runs a cluster of a release, and keeps what it leaves on disks together with what it says of that. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { readdirSync, writeFileSync } from "node:fs";
+import { appendFileSync, existsSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { askAny } from "../../../src/admin/ask.js";
+import type { v1 } from "../../../src/wire/index.js";
 import { TestCluster, until } from "../../integration/cluster.js";
 import { readDirectory } from "../directory.js";
-import { type Command, Office, shareDirectories } from "../office.js";
+import { leaveKeysAndTokens, ORDERED_KEYS } from "../keys-and-tokens.js";
+import { CHECKED_LINKS, type Command, Office, shareDirectories } from "../office.js";
 import { type Expected, type Listed, type Plain, plain, recordingOf, writeCompressed } from "../recorded.js";
 import { moduleOf } from "../release-program.js";
 import { readTree } from "../tree.js";
@@ -30,9 +32,13 @@ export async function recordFiles(commit: string, program: string): Promise<void
     const bin = [join(program, "bin", "holdfast.js"), "--endpoints", cluster.endpoints, "--timeout", "60s"];
     return execFileSync(process.execPath, [...bin, ...args], { input, encoding: "utf8" });
   };
+  let left: Awaited<ReturnType<typeof leaveKeysAndTokens>> | undefined;
   try {
     const office = await Office.of(cluster, version);
     const token = office.makeUsers(command);
+    office.importShare(command);
+    if (version >= ORDERED_KEYS)
+      for (const { config } of cluster.nodes) appendFileSync(config, 'fence: { command: ["/bin/false"] }\n');
     for (const { name } of cluster.nodes) cluster.programs.set(name, program);
     cluster.startAll();
     await cluster.untilReady();
@@ -47,8 +53,16 @@ export async function recordFiles(commit: string, program: string): Promise<void
     await work.closeByForce();
     await office.makeFiles(command, library);
     const seen = await office.seen(library, token);
+    if (version >= CHECKED_LINKS)
+      await until("the links are checked", CALL_MS, () =>
+        existsSync(join(cluster.folder, "imported", ".holdfast", "links-checked")),
+      );
+    if (version >= ORDERED_KEYS) {
+      left = await leaveKeysAndTokens(library, endpoints);
+      await leaveFence(cluster);
+    }
 
-    const listed = await listedBy(cluster, work);
+    const listed = await listedBy(cluster, work, left?.keys ?? []);
     const file = join(cluster.folder, "snapshot");
     command(["snapshot", "save", file]);
     await cluster.kill("n1");
@@ -58,10 +72,11 @@ export async function recordFiles(commit: string, program: string): Promise<void
     writeCompressed(recording.files, await readTree(cluster.folder, tops));
     const { entries, applied, state } = await readDirectory(cluster.node("n1").data, storage);
     const stored = { entries: entries.length, applied, records: state.size };
-    const expected: Expected = { version, stored, listed, snapshot, token, seen };
+    const expected: Expected = { version, stored, listed, snapshot, token, seen, tokens: left?.tokens };
     writeFileSync(recording.expected, `${JSON.stringify(expected, null, 1)}\n`);
   } finally {
     work.abandon();
+    left?.server.close();
     await cluster.destroy();
   }
 }
@@ -78,8 +93,25 @@ async function restartUntilTable(cluster: TestCluster): Promise<void> {
   }
 }
 
+/** The fence's command fails, so the state keeps the record that the fence of n3 has begun. */
+async function leaveFence(cluster: TestCluster): Promise<void> {
+  await cluster.kill("n3");
+  await until("the fence of n3 has begun", CALL_MS, async () => {
+    const { nodes } = await askAny(
+      { endpoints: [cluster.node("n1").grpc], timeoutMs: CALL_MS },
+      "ListNodes",
+      {},
+    );
+    return nodes?.some(({ name, fencing }) => name === "n3" && fencing);
+  });
+}
+
 /** What stays as it is: not the sessions and handles of the protocols, which time out. */
-async function listedBy(cluster: TestCluster, work: Work): Promise<Listed> {
+async function listedBy(
+  cluster: TestCluster,
+  work: Work,
+  keys: readonly v1.IResumeKeyRecord[],
+): Promise<Listed> {
   const n1 = { endpoints: [cluster.node("n1").grpc], timeoutMs: CALL_MS };
   const { sessions } = await askAny(n1, "ListSessions", {});
   const { handles } = await askAny(n1, "ListHandles", {});
@@ -93,6 +125,6 @@ async function listedBy(cluster: TestCluster, work: Work): Promise<Listed> {
       .map((handle) => ({ ...handle, leaseKey: null })),
     nodes,
     members,
-    keys: [await work.keyRecord()],
+    keys: [await work.keyRecord(), ...keys],
   }) as Listed;
 }
