@@ -1,14 +1,18 @@
 import assert from "node:assert/strict";
+import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { askEach } from "../../src/admin/ask.js";
 import * as present from "../../src/client/index.js";
 import { NEWEST_LEVEL } from "../../src/state/index.js";
+import { ROOT } from "../compat/declarations.js";
+import { PRINTED, printedWith } from "../compat/run-programs.js";
 import { assertSame, readDirectory, replayed } from "../upgrade/directory.js";
 import { expectedOf } from "../upgrade/recorded.js";
 import { LATEST_RELEASE, moduleOf, programOrSkip } from "../upgrade/release-program.js";
 import { type ClientLibrary, Work } from "../upgrade/work.js";
-import { TestCluster, until } from "./cluster.js";
+import { type Ended, ended, TestCluster, until } from "./cluster.js";
 
 const WITHIN_MS = 60_000;
 const APPEND_INTERVAL_MS = 20;
@@ -17,11 +21,14 @@ describe(`a rolling upgrade from release ${LATEST_RELEASE}, with clients of both
   this.timeout(600_000);
   const { version } = expectedOf(LATEST_RELEASE);
   let cluster: TestCluster;
+  let program: string;
   let older: ClientLibrary;
   let works: readonly Work[] = [];
+  /** The release's `holdfast lock`, whose job runs from before the upgrade until its input ends. */
+  let job: { readonly child: ChildProcess; readonly ended: Promise<Ended> };
 
   before(async function () {
-    const program = programOrSkip(this, LATEST_RELEASE);
+    program = programOrSkip(this, LATEST_RELEASE);
     older = await moduleOf<ClientLibrary>(program, "client/index.js");
     cluster = await TestCluster.create(3, { leaseMs: 5_000 });
     for (const { name } of cluster.nodes) cluster.programs.set(name, program);
@@ -30,9 +37,13 @@ describe(`a rolling upgrade from release ${LATEST_RELEASE}, with clients of both
     await untilVersion(version);
     works = [new Work(present, addresses(), "present"), new Work(older, addresses(), "older")];
     await Promise.all(works.map((work) => work.begin()));
+    job = lockOfRelease("--", "sh", "-c", 'echo "$HOLDFAST_TOKEN"; cat');
+    await Promise.race([once(job.child.stdout ?? assert.fail(), "data"), job.ended]);
   });
   after(async () => {
     for (const work of works) work.abandon();
+    job?.child.kill("SIGKILL");
+    job?.child.stdin?.end();
     await cluster?.destroy();
   });
 
@@ -43,22 +54,45 @@ describe(`a rolling upgrade from release ${LATEST_RELEASE}, with clients of both
       return statuses.every((status) => "value" in status && status.value.clusterLevel === wanted);
     });
 
-  /** Replaces the program of a member, while a client of the release appends through one handle. */
+  function lockOfRelease(...args: string[]) {
+    const bin = join(program, "bin", "holdfast.js");
+    const child = spawn(process.execPath, [
+      bin,
+      "--endpoints",
+      cluster.endpoints,
+      "lock",
+      "nightly",
+      ...args,
+    ]);
+    return { child, ended: ended(child) };
+  }
+
+  /** Replaces the program of a member, while clients of the release append through one handle and store under one key. */
   async function upgrade(name: string): Promise<void> {
-    const session = await older.connect({ nodes: addresses(), deadlineMs: WITHIN_MS });
+    const options = { nodes: addresses(), deadlineMs: WITHIN_MS };
+    const session = await older.connect(options);
     const handle = await session.open(`demo:/appended-${name}`, { disposition: "create" });
+    const server = older.connectKeys({ ...options, server: `during-${name}`, incarnation: 1 });
+    let key = await server.claim(name, new Uint8Array());
     const replacing = { isOver: false };
     let acknowledged = "";
-    const append = async () => {
+    const work = async () => {
       for (let line = 1; !replacing.isOver; line++) {
         await handle.append(Buffer.from(`${line}\n`));
         acknowledged += `${line}\n`;
+        // It fails if the key has had another owner, or has lost a store.
+        const expectVersion = Number(key.version);
+        key = await server.store(name, Number(key.epoch), Buffer.from(`${line}\n`), { expectVersion });
         await new Promise((go) => setTimeout(go, APPEND_INTERVAL_MS));
       }
     };
     try {
-      await Promise.all([append(), replace(name).finally(() => (replacing.isOver = true))]);
+      await Promise.all([work(), replace(name).finally(() => (replacing.isOver = true))]);
+      const { epoch, version: stores, state } = (await server.get(name)) ?? assert.fail("the key is gone");
+      assert.deepEqual([epoch, stores], [key.epoch, key.version]);
+      assert.equal(Buffer.from(state ?? []).toString(), /\d+\n$/.exec(acknowledged)?.[0]);
     } finally {
+      server.close();
       await session.close();
     }
     assert.equal(readFileSync(join(cluster.share, `appended-${name}`), "utf8"), acknowledged);
@@ -79,7 +113,7 @@ describe(`a rolling upgrade from release ${LATEST_RELEASE}, with clients of both
     await Promise.all(works.map((work) => work.round()));
   }
 
-  it("keeps handles, locks and the cluster version while a member is old", async () => {
+  it("keeps handles, locks, resume keys and the cluster version while a member is old", async () => {
     for (const name of ["n1", "n2"]) {
       await upgrade(name);
       await assertServes();
@@ -91,5 +125,27 @@ describe(`a rolling upgrade from release ${LATEST_RELEASE}, with clients of both
     await upgrade("n3");
     await untilVersion(NEWEST_LEVEL);
     await assertServes();
+  });
+
+  it("keeps the lock of the release's job throughout, and shares that lock with the library", async () => {
+    const session = await present.connect({ nodes: addresses(), deadlineMs: WITHIN_MS });
+    try {
+      assert.equal(await session.tryLock("nightly"), null);
+      job.child.stdin?.end();
+      const { code, stdout, stderr } = await job.ended;
+      assert.equal(code, 0, stderr);
+      assert.ok((await session.lock("nightly")).token > Number.parseInt(stdout, 10));
+      assert.equal((await lockOfRelease("--wait", "0", "--", "true").ended).code, 124);
+    } finally {
+      await session.close();
+    }
+  });
+
+  it("runs programs of 0.4.0 on resume keys and locks unchanged, with either package", async () => {
+    const packages = Object.entries({ older: program, present: ROOT });
+    const printed = await Promise.all(
+      packages.map(([name, path]) => printedWith(path, name, cluster.endpoints)),
+    );
+    assert.deepEqual(printed, [PRINTED, PRINTED]);
   });
 });

@@ -20,7 +20,10 @@ const RANGE = { offset: 10, length: 5 };
 interface Kept {
   readonly session: Session;
   readonly locked: Handle;
+  /** All that `begin` has opened. */
+  readonly handles: readonly Handle[];
   readonly keys: ResumeKeys;
+  readonly epoch: number;
 }
 
 /** What clients do to a cluster, so that nearly every kind of command gets into its log. `name` keeps two of them apart. */
@@ -42,7 +45,7 @@ export class Work {
     await locked.write(0, bytes(this.name));
     await locked.lock(RANGE);
     await locked.lock({ offset: 2n ** 40n, length: 2n ** 60n }, { exclusive: false });
-    await session.open(this.path("leased"), {
+    const leased = await session.open(this.path("leased"), {
       disposition: "create",
       lease: this.lease("kept"),
       blob: bytes("of a protocol"),
@@ -54,7 +57,7 @@ export class Work {
     const keys = this.keys("kept");
     const { epoch } = await keys.claim(this.key("kept"), bytes("first"), { timeoutMs: KEPT_MS });
     await keys.store(this.key("kept"), Number(epoch), bytes(this.name));
-    this.kept = { session, locked, keys };
+    this.kept = { session, locked, handles: [locked, leased, marked], keys, epoch: Number(epoch) };
   }
 
   /** Everything that comes and goes, once; and a handle for operators to close. */
@@ -130,9 +133,10 @@ export class Work {
     });
   }
 
-  /** What was opened at the beginning is as it was: readable, locked for others, stored. */
+  /** What was opened at the beginning is as it was: open, locked for others, stored, and with the same owner. */
   async check(): Promise<void> {
-    const { locked } = this.kept ?? assert.fail("nothing was begun");
+    const { locked, handles, keys, epoch } = this.kept ?? assert.fail("nothing was begun");
+    await Promise.all(handles.map((handle) => handle.stat()));
     assert.equal(Buffer.from(await locked.read(0, 100)).toString(), this.name);
     const other = await this.connect("other");
     const same = await other.open(this.path("locked"));
@@ -141,6 +145,8 @@ export class Work {
     await other.close();
     const { state } = await this.keyRecord();
     assert.equal(Buffer.from(state ?? []).toString(), this.name);
+    // Only the key's owner can store, and only under its epoch.
+    await keys.store(this.key("kept"), epoch, bytes(this.name));
   }
 
   /** An operator closes what was left for that. */
