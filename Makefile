@@ -103,8 +103,8 @@ bench-keys: build ## measure the death of a server with many resume keys, and st
 bench-stores: build ## measure the journal against RocksDB; ROUNDS=n DIR=directory
 	@ROUNDS="$(ROUNDS)" DIR="$(DIR)" $(NODE) dist/bench/stores.js
 
-release: build ## run the soak, measure the figures and record the fixtures, as root; goes on where it stopped; VERSION=X.Y.Z AGAIN=figures|fixtures
-	@$(NODE) dist/test/release/main.js "$(VERSION)" "$(AGAIN)"
+release: build ## run the soak, measure the figures and record the fixtures, as root; goes on where it stopped; VERSION=X.Y.Z MINUTES=n AGAIN=figures|fixtures
+	@$(NODE) dist/test/release/main.js "$(VERSION)" "$(AGAIN)" "$(MINUTES)"
 
 record: build ## record the logs and files that a release writes, for the upgrade tests; RELEASE=commit ONLY=files|logs|host
 	@$(NODE) dist/test/upgrade/recorder/main.js "$(RELEASE)" "$(ONLY)"

@@ -1,10 +1,12 @@
 /**
  * `make test` (argument "fast"), `make test-slow` ("slow") and `make test-soak` ("soak"). ONLY selects areas. The last line
- * is "N passed, N failed", and the exit code says the same. `make release` adds the file of its progress as a second argument.
+ * is "N passed, N failed", and the exit code says the same. `make release` adds two arguments: the file of its progress,
+ * and the time by which the jobs are to have ended.
  */
 import { join } from "node:path";
 import { build } from "../../src/runtime/version.js";
 import { Progress } from "../release/progress.js";
+import { fits, stepOf } from "../release/time.js";
 import { newSeed, seedOr } from "../soak.js";
 import { shareBuilds } from "./builds.js";
 import { type Result, root, runJob, tally } from "./job.js";
@@ -27,7 +29,7 @@ import {
 import { stopAll } from "./process.js";
 import { inOrder, runQueue, type Slot } from "./queue.js";
 import { commandOf, search, searchJobs, withSeed } from "./search.js";
-import { keyOf, readDurations, type Timed, timeLines, writeDurations } from "./times.js";
+import { type Durations, keyOf, readDurations, type Timed, timeLines, writeDurations } from "./times.js";
 
 /** The first orders the queue. A run writes only the second, so the order depends on the commit alone. */
 const COMMITTED_DURATIONS = join(root, "test", "runner", "durations.json");
@@ -38,6 +40,8 @@ const strict = process.env["CI"] === "true";
 const only = process.env["ONLY"] ?? "";
 const minutes = tier === "soak" && process.env["MINUTES"] ? Number(process.env["MINUTES"]) : null;
 const progress = process.argv[3] ? new Progress(process.argv[3]) : null;
+const deadline = Number(process.argv[4] ?? Infinity);
+const inReleases = progress?.durations();
 const files = testFiles(root);
 const all = plan(files);
 const results: Result[] = [];
@@ -47,9 +51,6 @@ const runs: { readonly job: Job; readonly began: number; readonly ended: number 
 let interrupted = false;
 
 const secondsSince = (ms: number) => `${((performance.now() - ms) / 1000).toFixed(1)} s`;
-
-/** A slow file and a soak file can give their jobs the same name. */
-const stepOf = (job: Job) => `job ${job.files[0] ?? job.name}`;
 
 function reject(why: string): never {
   console.error(why);
@@ -79,7 +80,7 @@ async function chosenJobs(): Promise<Job[]> {
 
 /** A job is printed whole when it ends, so that two do not mix their lines. */
 async function run(job: Job, slot: Slot): Promise<void> {
-  if (interrupted) return;
+  if (interrupted || !fits(inReleases?.get(stepOf(job)), deadline)) return;
   const began = performance.now();
   const result = await runJob(
     usesPackagedNode(job) ? { ...job, env: { ...packagedNode, ...job.env } } : job,
@@ -87,8 +88,13 @@ async function run(job: Job, slot: Slot): Promise<void> {
   );
   const { name, env } = job;
   results.push(result);
-  progress?.record(stepOf(job), { build, passed: result.failed.length === 0, input: env?.["SEED"] });
-  runs.push({ job, began, ended: performance.now() });
+  const ended = performance.now();
+  progress?.record(
+    stepOf(job),
+    { build, passed: result.failed.length === 0, input: env?.["SEED"] },
+    ended - began,
+  );
+  runs.push({ job, began, ended });
   const failures = result.failed.map((title) => `FAILED ${name}: ${title}`);
   if (failures.length > 0) failures.push(`Repeat it: ${commandOf(job)}`);
   summary.push(...(result.repeated ?? []).map((line) => `REPEATED ${name}: ${line}`));
@@ -123,6 +129,13 @@ function recordDurations(): void {
   writeDurations(MEASURED_DURATIONS, Object.fromEntries([...others, ...own]));
 }
 
+/** What orders the queue. Only releases keep the durations of the soak. */
+function knownDurations(chosen: readonly Job[]): Durations {
+  if (inReleases === undefined) return readDurations(COMMITTED_DURATIONS);
+  const timed = chosen.filter((job) => inReleases.has(stepOf(job)));
+  return Object.fromEntries(timed.map((job) => [keyOf(job), inReleases.get(stepOf(job)) ?? 0]));
+}
+
 function printLeftOut(chosen: readonly Job[]): void {
   const ran = new Set(chosen.flatMap((job) => job.files));
   const isLeftOut = (job: Job) =>
@@ -148,7 +161,7 @@ shareBuilds();
 const packagedNode = jobs.some(usesPackagedNode) ? await packagedNodeEnvironment() : {};
 const began = performance.now();
 console.log(`The ${tier} tier: ${jobs.length} ${jobs.length === 1 ? "job" : "jobs"}`);
-if (minutes === null) await runQueue(inOrder(jobs, readDurations(COMMITTED_DURATIONS)), run);
+if (minutes === null) await runQueue(inOrder(jobs, knownDurations(jobs)), run);
 else await search(jobs, run, () => interrupted || performance.now() - began > minutes * 60_000);
 
 console.log(`\nThe ${tier} tier took ${secondsSince(began)}${interrupted ? ", and was interrupted" : ""}.`);
@@ -163,8 +176,9 @@ if (minutes === null) {
 for (const line of summary) console.log(line);
 console.log(`Repeats of tests that had failed: ${results.flatMap(({ repeated }) => repeated ?? []).length}`);
 console.log(`\n${tally(results)}`);
-const hadPassed = progress !== null && jobs.length === 0;
+// In a release, the jobs may have passed before, or wait for a later run.
+const hasNoWork = progress !== null && results.length === 0;
 const isGreen =
   results.every(({ failed }) => failed.length === 0) &&
-  (hadPassed || results.some(({ passed }) => passed > 0));
+  (hasNoWork || results.some(({ passed }) => passed > 0));
 process.exitCode = isGreen && !interrupted ? 0 : 1;
