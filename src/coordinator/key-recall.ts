@@ -1,12 +1,10 @@
 import { isInItem, isPeerOf, type KeyHead, type NodeRecord, type StateView } from "../state/index.js";
 import { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
-import { FORCED_RELEASE_MS } from "./transfer-plan.js";
+import { FORCED_DRAIN_MS, FORCED_RELEASE_MS } from "./transfer-plan.js";
 
 /** An owner may have missed the event, so it is asked again after this time. */
 const RECALL_AGAIN_MS = 1_000;
-/** In a forced transfer, an owner that keeps releasing keys has this long for all of them. */
-const FORCED_ALL_KEYS_MS = 3_000;
 
 /** `command`: what to propose now; null: wait. */
 export type KeyVerdict =
@@ -49,7 +47,7 @@ export class KeyRecall {
     const keysMoved = item.keysMoved ?? 0;
     if (keysMoved !== this.progress.keysMoved) this.progress = { keysMoved, atMs: nowMs };
     const idleMs = nowMs - this.progress.atMs;
-    const isLate = idleMs >= FORCED_RELEASE_MS || nowMs - this.beganMs >= FORCED_ALL_KEYS_MS;
+    const isLate = idleMs >= FORCED_RELEASE_MS || nowMs - this.beganMs >= FORCED_DRAIN_MS;
     if (isForced && (isLate || !owner.handsOverKeys)) {
       const cause = "it did not release a resume key for a forced transfer";
       return open({ revokeNodeLease: { node: owner.name, incarnation: owner.incarnation, cause } });

@@ -16,8 +16,13 @@ import { quoted } from "../wire/shell.js";
 
 /** Moves of the past from which the freeze of the next one is expected. */
 const HISTORY_MAX = 100;
-/** In a forced transfer, an owner has this long to release a frozen session before its lease is revoked. */
+/** In a forced transfer, every owner has this long to release a frozen session before its lease is revoked. */
 export const FORCED_RELEASE_MS = 1_000;
+/**
+ * An owner that is draining has this long from the beginning of a forced transfer. The rest of the promised 5 s is for a
+ * default lease to expire after its revocation, and for the commits of the failover.
+ */
+export const FORCED_DRAIN_MS = 3_000;
 /** The longest that a graceful close of an SMB connection takes, and what a forced transfer grants it. */
 const SMB_CLOSE_MS = 3_000;
 const FORCED_SMB_CLOSE_MS = 300;
@@ -122,10 +127,10 @@ function expectedWait(
     // A node that is down is fenced already.
     if (leftMs === undefined || state.node(owner)?.status !== v1.NodeStatus.NODE_UP) continue;
     const revokes = supports(state.cluster(), "leaseEpochs");
-    const waitMs = Math.ceil(leftMs) + (revokes ? FORCED_SMB_CLOSE_MS + FORCED_RELEASE_MS : 0);
+    const waitMs = Math.ceil(leftMs) + (revokes ? FORCED_DRAIN_MS : 0);
     expectedWaitMs = Math.max(expectedWaitMs, waitMs);
     const otherwise = revokes
-      ? `if it does not within ${FORCED_RELEASE_MS} ms, its lease is revoked. ${sideEffects(state, owner, items)}`
+      ? `if it does not within ${FORCED_DRAIN_MS} ms, or lags behind the log, its lease is revoked. ${sideEffects(state, owner, items)}`
       : `if it does not respond, the transfer waits for its lease to expire (${waitMs} ms from now)`;
     notes.push(`${owner} is up: it is asked to release; ${otherwise}`);
   }

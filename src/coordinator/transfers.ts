@@ -6,7 +6,13 @@ import { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
 import { isAboutKeys, planKeyTransfer } from "./key-plan.js";
 import { KeyRecall, type KeyVerdict } from "./key-recall.js";
-import { FORCED_RELEASE_MS, operationsInTheWay, planTransfer, smbCloseMs } from "./transfer-plan.js";
+import {
+  FORCED_DRAIN_MS,
+  FORCED_RELEASE_MS,
+  operationsInTheWay,
+  planTransfer,
+  smbCloseMs,
+} from "./transfer-plan.js";
 
 /** What transfers stand on. */
 export interface TransferDeps {
@@ -302,6 +308,17 @@ export class Transfers {
     return handle?.state === v1.HandleState.HANDLE_OPEN && handle.sessionId === item.sessionId;
   }
 
+  /**
+   * An owner that follows the log has seen the freeze, and waits only for its calls in flight or for the commit of its release.
+   * The time is the cluster's, so a new leader does not grant it again.
+   */
+  #mayStillDrain(operation: v1.IOperationRecord, owner: string): boolean {
+    if (this.#replica.clusterTimeMs() - (operation.begunMs ?? 0) >= FORCED_DRAIN_MS) return false;
+    return !this.#replica
+      .health()
+      .lags.some(({ name, forMs }) => name === owner && forMs > FORCED_RELEASE_MS);
+  }
+
   /** What to propose now for an item that is not where it should be; null: wait. */
   #nextCommand(
     operation: v1.IOperationRecord,
@@ -343,6 +360,7 @@ export class Transfers {
     ) {
       if (session.frozenBy !== id && !session.takenOver) return { freezeSession: { fence, operationId: id } };
       if (owner.revokedFor || owner.fencing || nowMs - attempt.askedAtMs < FORCED_RELEASE_MS) return null;
+      if (this.#mayStillDrain(operation, owner.name)) return null;
       const cause = "it did not release a session for a forced transfer";
       return { revokeNodeLease: { node: owner.name, incarnation: owner.incarnation, cause } };
     }

@@ -167,6 +167,8 @@ const FEATURES = {
   nfsRecalls: 13,
   /** A put gives a restored file its owner, mode and times. */
   restoringPuts: 13,
+  /** A forced operation records the owners whose leases were revoked, and what they had. */
+  revokedOwners: 13,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -3,6 +3,7 @@ import { Transfers } from "../../src/coordinator/index.js";
 import { faultConditions } from "../../src/node/partial-faults.js";
 import { stalled } from "../../src/replica/ticks.js";
 import { ErrorCode } from "../../src/wire/errors.js";
+import { v1 } from "../../src/wire/index.js";
 import { conf, memberRecord } from "../replica/cluster.js";
 import { LeaseCluster } from "./lease-cluster.js";
 import { linesOf } from "../conditions.js";
@@ -212,44 +213,114 @@ describe("a grant", () => {
   });
 });
 
-describe("a forced transfer from an owner that renews its lease and releases nothing", () => {
+describe("a forced transfer from an owner that renews its lease", () => {
+  /** Of the 5 s that guarantees.md promises, the command line needs some for itself. */
+  const WITHIN_MS = 4_400;
+
+  /** The owner has two sessions. The second is a bystander with a persistent and a non-durable handle, and a lock on each. */
+  async function stage(config: Parameters<typeof LeaseCluster.start>[0] = {}) {
+    const [hosts, leader, owner, target] = await LeaseCluster.start(config);
+    const { world } = hosts.cluster;
+    const [transfers = assert.fail()] = [leader, target].map(
+      (id) =>
+        new Transfers({
+          runtime: world.runtime(700 + id),
+          replica: hosts.cluster.replica(id),
+          leaseLeftMs: () => 1_000,
+        }),
+    );
+    const at = { node: `n${owner}`, nodeIncarnation: 1 };
+    const must = async (command: v1.ICommand) => {
+      const result = await hosts.propose(command);
+      assert.ifError(result.error);
+      return result;
+    };
+    const open = async (client: number) => {
+      const bytes = Buffer.alloc(16, client);
+      const session = { clientGuid: bytes, resumeToken: bytes, principal: "p", timeoutMs: 60_000 };
+      return (await must({ openSession: { ...session, ...at } })).session?.id ?? 0;
+    };
+    const [sessionId, bystander] = [await open(1), await open(2)];
+    await must({ defineShare: { share: { name: "demo", continuouslyAvailable: true } } });
+    for (const kind of [v1.HandleKind.PERSISTENT, v1.HandleKind.PLAIN]) {
+      const handleId = Buffer.alloc(16, kind);
+      const of = { fence: { sessionId: bystander, epoch: 1, ...at }, handleId };
+      const file = { share: "demo", path: `f${kind}`, observed: { exists: true, fileId: `${kind}` } };
+      const how = { kind, createGuid: handleId, desiredAccess: 3, disposition: v1.Disposition.OPEN };
+      await must({ openHandle: { ...of, ...file, ...how } });
+      await must({ lock: { ...of, elements: [{ length: 1, exclusive: true, failImmediately: true }] } });
+    }
+    const request = { sessionId, to: `n${target}`, force: true, reason: "it hangs", operationId: "forced" };
+    const operation = () =>
+      [...hosts.leader.state.operations()].find(({ id }) => id === "forced") ?? assert.fail("no operation");
+    const release = () =>
+      must({ moveSession: { fence: { sessionId, epoch: 1, ...at }, to: request.to, operationId: "forced" } });
+    const begin = (asked: v1.ITransferRequest = request) => world.settled(transfers.begin(asked));
+    return { hosts, owner, target, transfers, bystander, request, operation, begin, release };
+  }
+
   for (const obstacle of ["nothing else", "a pause of failovers", "an ordinary transfer"])
-    it(`names the other sessions, revokes the lease and succeeds, with ${obstacle} in its way`, async () => {
-      const [hosts, , owner, target] = await LeaseCluster.start();
-      const { world } = hosts.cluster;
-      const transfers = new Transfers({
-        runtime: world.runtime(700),
-        replica: hosts.leader,
-        leaseLeftMs: () => 1_000,
-      });
-      const open = async (client: number) => {
-        const bytes = Buffer.alloc(16, client);
-        const openSession = {
-          clientGuid: bytes,
-          resumeToken: bytes,
-          principal: "p",
-          timeoutMs: 60_000,
-          node: `n${owner}`,
-          nodeIncarnation: 1,
-        };
-        return (await hosts.propose({ openSession })).session?.id ?? 0;
-      };
-      const [sessionId, bystander] = [await open(1), await open(2)];
-      const request = { sessionId, to: `n${target}`, force: true, reason: "it hangs", operationId: "forced" };
+    it(`and releases nothing revokes the lease, and records what that costs, with ${obstacle} in its way`, async () => {
+      const { hosts, owner, transfers, bystander, request, operation, begin } = await stage();
+      const { sessionId, to } = request;
       if (obstacle === "a pause of failovers") await hosts.propose({ pauseTakeovers: { forMs: 60_000 } });
-      if (obstacle === "an ordinary transfer")
-        await world.settled(transfers.begin({ sessionId, to: request.to }));
+      if (obstacle === "an ordinary transfer") await begin({ sessionId, to });
       await hosts.work(200);
-      const { notes } = await world.settled(transfers.plan(request));
+      const { notes } = await hosts.cluster.world.settled(transfers.plan(request));
       assert.match(notes?.at(-1) ?? "", new RegExp(`its lease is revoked.*also moves session ${bystander}$`));
-      await world.settled(transfers.begin(request));
-      await hosts.work(3_000);
+      await begin();
+      await hosts.work(WITHIN_MS);
       const { state } = hosts.leader;
-      assert.equal([...state.operations()].find(({ id }) => id === "forced")?.state, "done");
       assert.deepEqual(
-        [state.session(sessionId)?.owner, hosts.fenced, [...hosts.lapsed]],
-        [request.to, [], [owner]],
+        [operation().state, state.session(sessionId)?.owner, hosts.fenced, [...hosts.lapsed]],
+        ["done", to, [], [owner]],
       );
       assert.notEqual(state.session(bystander)?.owner, `n${owner}`);
+      const cause = "it did not release a session for a forced transfer";
+      assert.deepEqual(operation().revokedOwners, [
+        { node: `n${owner}`, cause, sessions: 2, keys: 0, closedHandles: 1, releasedLocks: 1 },
+      ]);
+      assert.equal(state.counts().handles, 1);
     });
+
+  for (const [logMs, drainMs] of [
+    [1, 2_800],
+    [600, 1_200],
+  ] as const)
+    it(`and drains for ${drainMs} ms harms no other session, where a write to each log takes ${logMs} ms`, async () => {
+      const { hosts, operation, begin, release } = await stage();
+      for (const id of [1, 2, 3]) hosts.disk(id).syncMs = logMs;
+      await begin();
+      await hosts.work(drainMs);
+      await release();
+      await hosts.work(WITHIN_MS);
+      const { state, listsRevokedOwners, revokedOwners } = operation();
+      assert.deepEqual([state, listsRevokedOwners, revokedOwners], ["done", true, []]);
+      assert.deepEqual([[...hosts.lapsed], hosts.leader.state.counts().handles], [[], 2]);
+    });
+
+  it("and cannot follow the log does not wait for it to drain", async () => {
+    const { hosts, owner, operation, begin } = await stage();
+    hosts.disk(owner).hung = true;
+    await begin();
+    await hosts.work(3_000);
+    assert.deepEqual([operation().state, operation().revokedOwners.length], ["done", 1]);
+  });
+
+  it("and releases nothing takes no longer if the leader changes", async () => {
+    const { hosts, target, operation, begin } = await stage();
+    await begin();
+    await hosts.work(1_800);
+    void hosts.leader.transferLeadership(target);
+    await hosts.work(WITHIN_MS - 1_800);
+    assert.deepEqual([hosts.leader.raftId, operation().state], [target, "done"]);
+  });
+
+  it("and releases nothing claims nothing about leases at cluster version 12", async () => {
+    const { hosts, operation, begin } = await stage({ newestLevel: 12 });
+    await begin();
+    await hosts.work(WITHIN_MS);
+    const { state, listsRevokedOwners, revokedOwners } = operation();
+    assert.deepEqual([state, listsRevokedOwners, revokedOwners], ["done", false, []]);
+  });
 });

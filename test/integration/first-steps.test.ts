@@ -88,6 +88,7 @@ describe("the first steps after holdfast up", function () {
       const [, from = ""] = /(n\d) .* moved /.exec(stdout) ?? assert.fail("nothing has moved");
       const [note] = /^note: .*, and /m.exec(README) ?? assert.fail("the README has no note");
       assert.ok(stderr.includes(note.replace("n2", from)), stderr);
+      assert.match(stderr, /^no lease was revoked$/m);
       const second = await heldBesides(handles, from);
       await must(kill.replace("n3", second.owner));
       const third = await heldBesides(handlesAgain, second.owner);

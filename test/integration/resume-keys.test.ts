@@ -204,7 +204,12 @@ describe("resume keys on three nodes", function () {
       [await ownerOf(b, group), lost?.code, a.leaseLeftMs() > 0],
       ["b", ErrorCode.LEASE_LOST, false],
     );
-    const tookMs = (await cluster.items<{ tookMs: number }>("ops", "list")).at(-1)?.tookMs ?? Infinity;
+    const operations = await cluster.items<{ tookMs: number; revokedOwners: object[] }>("ops", "list");
+    const { tookMs, revokedOwners } = operations.at(-1) ?? assert.fail("there is no operation");
+    const cause = "it did not release a resume key for a forced transfer";
+    assert.deepEqual(revokedOwners, [
+      { node: `${group}-a`, cause, sessions: 0, keys: 1, closedHandles: 0, releasedLocks: 0 },
+    ]);
     assert.ok(tookMs < 5_000 + 2_000, `it took ${tookMs} ms`);
   });
 

@@ -155,6 +155,7 @@ describe("the main job with the default lease, while a node is alive but ill", f
         if (process.env["VERBOSE"]) console.log(stderr + stdout);
         assert.equal(code, 0, stdout + stderr);
         assert.match(stderr, /its lease is revoked/);
+        assert.match(stderr, /^no lease was revoked$|^the lease of n\d was revoked: .* moved its \d+ sessions/m);
         assert.ok(tookMs <= FORCED_MS_MAX, `the transfer took ${tookMs} ms`);
       },
       check: async () => {},

@@ -5,7 +5,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { askAny } from "../../admin/ask.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
-import { duration, fineDuration } from "../../wire/format.js";
+import { count, duration, fineDuration, printable } from "../../wire/format.js";
 import { type Column, figure, printListing } from "../output.js";
 import { ambiguous } from "../../wire/ambiguous.js";
 import { quoted } from "../../wire/shell.js";
@@ -29,7 +29,10 @@ const COLUMNS: readonly Column<OperationRow>[] = [
   {
     title: "WHY",
     text: true,
-    show: (row) => [row.reason, row.error].filter((each) => each !== "").join("; "),
+    show: ({ reason, error, revokedOwners }) =>
+      [reason, error, ...(revokedOwners ?? []).map(({ node }) => `the lease of ${node} was revoked`)]
+        .filter((each) => each !== "")
+        .join("; "),
   },
 ];
 
@@ -47,7 +50,30 @@ function toRow(record: Decoded<v1.IOperationRecord>) {
     forced: record.forced,
     tookMs: ended === 0 ? null : Math.max(0, ended - record.begunMs),
     error: record.error,
+    revokedOwners: record.listsRevokedOwners ? record.revokedOwners.map(revokedRow) : null,
   };
+}
+
+function revokedRow({
+  node,
+  cause,
+  sessions,
+  keys,
+  closedHandles,
+  releasedLocks,
+}: Decoded<v1.IRevokedOwner>) {
+  return { node, cause, sessions, keys, closedHandles, releasedLocks };
+}
+
+function revocationText(owner: ReturnType<typeof revokedRow>): string {
+  const { node, cause, sessions, keys, closedHandles, releasedLocks } = owner;
+  const revoked = `the lease of ${node} was revoked: ${cause}`;
+  if (keys > 0 && sessions === 0) return `${revoked}. That moved its ${count(keys, "resume key")}`;
+  const closed =
+    closedHandles === 0
+      ? "no handle"
+      : `${count(closedHandles, "handle")} with ${count(releasedLocks, "byte-range lock")}`;
+  return `${revoked}. That moved its ${count(sessions, "session")}, and closed ${closed}`;
 }
 
 /** `holdfast ops list`. */
@@ -135,33 +161,35 @@ export async function findOperation(context: CliContext, id: string): Promise<De
 
 /** Prints an operation; the exit code is its outcome. */
 export function showOperation(context: CliContext, record: Decoded<v1.IOperationRecord>): number {
-  const { items: count, ...operation } = toRow(record);
+  const { items, ...operation } = toRow(record);
   printListing(context, {
     kind: "Operation",
     columns: itemColumns(record.items),
     rows: record.items.map(itemRow),
-    extra: { ...operation, ...(record.items[0]?.keys ? { sessions: 0, keys: count } : { sessions: count }) },
+    extra: { ...operation, ...(record.items[0]?.keys ? { sessions: 0, keys: items } : { sessions: items }) },
   });
-  const { state, moved } = operation;
+  const { state, moved, revokedOwners } = operation;
+  for (const owner of revokedOwners ?? []) context.say(printable(revocationText(owner)));
   if (state === "running") {
     context.say(
-      `operation ${record.id} is in progress, ${moved} of ${count} moved. Next: holdfast ops wait ${quoted(record.id)}`,
+      `operation ${record.id} is in progress, ${moved} of ${items} moved. Next: holdfast ops wait ${quoted(record.id)}`,
     );
     return EXIT.ok;
   }
+  if (revokedOwners?.length === 0) context.say("no lease was revoked");
   context.say(`operation ${record.id} is ${state}${operation.error === "" ? "" : `: ${operation.error}`}`);
-  if (state !== "done" && moved < count) context.say(whatIsLeft(record, count - moved, count));
+  if (state !== "done" && moved < items) context.say(whatIsLeft(record, items - moved, items));
   return state === "done" ? EXIT.ok : EXIT.failure;
 }
 
 /** Of an operation that ended before its end: a drain goes on with the same command, which plans again. */
-function whatIsLeft(record: Decoded<v1.IOperationRecord>, left: number, count: number): string {
+function whatIsLeft(record: Decoded<v1.IOperationRecord>, left: number, all: number): string {
   const from = [...new Set(record.items.map((item) => item.from))].join(", ");
   const next =
     record.kind === "drain"
       ? `holdfast drain ${quoted(from)} moves the rest, holdfast uncordon ${quoted(from)} abandons the drain`
       : `holdfast ${record.items[0]?.keys ? "keys" : "sessions"} shows where they are; repeat the transfer to move the rest`;
-  return `${left} of ${count} were not moved from ${from}. Next: ${next}`;
+  return `${left} of ${all} were not moved from ${from}. Next: ${next}`;
 }
 
 /** Waits for the end of an operation and prints it. Ctrl-C ends the waiting, not the operation. */

@@ -3,6 +3,7 @@ import type { Decoded } from "../../wire/decoded.js";
 import { ErrorCode } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { EventKind } from "../events.js";
+import { noteRevokedOwner } from "../steps/operations.js";
 import { NodeRow } from "../tables/records.js";
 import { fail, type Tx } from "../tx.js";
 import { labelProblem } from "../validate.js";
@@ -12,6 +13,7 @@ export function revokeNodeLease(tx: Tx, command: Decoded<v1.IRevokeNodeLease>): 
   const node = labelProblem("cause", command.cause) ?? leaseHolder(tx, command);
   if (!(node instanceof NodeRow)) return node;
   node.r.revokedFor = command.cause;
+  noteRevokedOwner(tx, node);
   return changed(tx, node, `the lease of node ${node.r.name} is revoked: ${command.cause}`);
 }
 

@@ -45,6 +45,8 @@ export function beginOperation(tx: Tx, command: Decoded<v1.IBeginOperation>): v1
   row.r.state = "running";
   row.r.begunMs = tx.nowMs;
   row.r.failoverId = failover.r.id;
+  row.r.revokedOwners = [];
+  row.r.listsRevokedOwners = given.forced && tx.has("revokedOwners");
   tx.store.operations.set(id, row);
   tx.store.touch(row);
   forgetOldest(tx);

@@ -1,6 +1,8 @@
 import type { v1 } from "../../wire/index.js";
 import { idOf } from "../ids.js";
+import type { NodeRow } from "../tables/records.js";
 import type { Tx } from "../tx.js";
+import { BULK_CLOSES } from "./bulk-close.js";
 
 /** Notes how far one item of an operation has come. Nothing is noted for an unknown operation. */
 export function noteItem(
@@ -21,4 +23,34 @@ export function noteItem(
   if (item === undefined) return;
   operation.r.items = items.with(at, { ...item, ...more, state });
   tx.store.touch(operation);
+}
+
+/**
+ * Records a revocation in each forced operation that waits for the node. The counts are taken now: the operation may end
+ * before the node is declared down, if the owner releases a session with the rest of its lease.
+ */
+export function noteRevokedOwner(tx: Tx, node: NodeRow): void {
+  for (const operation of tx.store.operations.values()) {
+    const { r } = operation;
+    if (r.state !== "running" || !r.listsRevokedOwners) continue;
+    if (!r.items.some(({ from, state }) => from === node.r.name && state !== "moved")) continue;
+    r.revokedOwners = [...r.revokedOwners, revokedOwner(tx, node)];
+    tx.store.touch(operation);
+  }
+}
+
+function revokedOwner({ store }: Tx, { r: { name, revokedFor } }: NodeRow): v1.IRevokedOwner {
+  const sessions = [...store.sessions.ofOwner(name)];
+  const closed = sessions
+    .filter(({ fragile }) => fragile > 0)
+    .flatMap(({ handles }) => [...handles])
+    .filter((handle) => handle.isOpen && !BULK_CLOSES.lost.survives(store, handle));
+  return {
+    node: name,
+    cause: revokedFor,
+    sessions: sessions.filter(({ r }) => r.replacedBy === 0).length,
+    keys: store.keys.ofOwner(name).size,
+    closedHandles: closed.length,
+    releasedLocks: closed.reduce((sum, { locks }) => sum + locks.size, 0),
+  };
 }
