@@ -82,6 +82,7 @@ export class View {
   /** The blob may be a WebDAV lock's token; the others let a client replay, take over or acknowledge in its place. */
   readonly handle = (handle: v1.IHandleRecord): v1.IHandleRecord => {
     const shown = this.withoutGuid({ ...handle, leaseKey: masked(handle.leaseKey) });
+    if (handle.deleterGuid?.length) shown.deleterGuid = masked(handle.deleterGuid);
     if (handle.principal === this.subject.principal) return shown;
     return { ...shown, blob: NONE, createGuid: NONE, appInstance: null, leaseRequest: null };
   };

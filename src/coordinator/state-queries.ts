@@ -1,8 +1,9 @@
-import type { HandleRecord, LeaseRecord, StateView } from "../state/index.js";
+import { type HandleRecord, type LeaseRecord, type StateView, supports } from "../state/index.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
 import { hex } from "../wire/format.js";
-import { isBelow, parentOf } from "../wire/paths.js";
+import { isBelow, parentOf, streamsDirectory } from "../wire/paths.js";
+import { sameBytes } from "../wire/same-bytes.js";
 
 /**
  * Answers a query from the local state, which is as fresh as `revision` says. The response belongs to the asker: nothing in
@@ -126,6 +127,8 @@ function keyResponse(state: StateView, key: string, revision: number): v1.IState
 function fileResponse(state: StateView, file: v1.IFileQuery, revision: number): v1.IStateAnswer {
   const share = file.share ?? "";
   const path = file.path ?? "";
+  if (file.deleterGuid?.length)
+    return { revision, deletePending: isDeletedBy(state, share, path, file.deleterGuid) };
   return {
     revision,
     ...(file.reader
@@ -141,6 +144,16 @@ function fileResponse(state: StateView, file: v1.IFileQuery, revision: number): 
           (!file.reader && mayMove(effect, path))),
     ),
   };
+}
+
+/** Whether the file is delete pending because this client has asked for that. Older cluster versions record no client. */
+function isDeletedBy(state: StateView, share: string, path: string, client: Uint8Array): boolean {
+  const marked = [
+    ...[...state.handlesOfFile(share, path)].filter(({ deleteOnCloseSet }) => deleteOnCloseSet),
+    ...[...state.handlesBelow(share, streamsDirectory(path))].filter(({ deletes }) => deletes),
+  ];
+  if (!supports(state.cluster(), "deleters")) return marked.length > 0;
+  return marked.some(({ deleterGuid, clientGuid }) => sameBytes(deleterGuid ?? clientGuid, client));
 }
 
 /** A POSIX session renames above open files, and over them. */

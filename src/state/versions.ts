@@ -169,6 +169,8 @@ const FEATURES = {
   restoringPuts: 13,
   /** A forced operation records the owners whose leases were revoked, and what they had. */
   revokedOwners: 13,
+  /** A pending delete keeps its client when it is handed to another handle. */
+  deleters: 13,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

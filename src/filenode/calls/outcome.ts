@@ -2,7 +2,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { isSamePath } from "../../wire/folded.js";
 import { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
-import { resolveShare } from "../resolve.js";
+import { resolve, resolveShare } from "../resolve.js";
 import { effectReply } from "../effects/outcome.js";
 import type { OwnedSession } from "../sessions/sessions.js";
 import type { Call, Reply } from "./call.js";
@@ -15,7 +15,10 @@ export async function resolveCall(core: NodeCore, call: Call, request: v1.IResol
   const asked = request.request;
   if (!asked && request.path) {
     resolveShare(core, core.identityOf(call.session), request.share ?? "", "write");
-    const change = await lastChangeOf(core, call.session, request.share ?? "", request.path);
+    // In this order, since a pending delete becomes a change of the name at the file's last close.
+    const change =
+      (await pendingDeleteOf(core, call, request.share ?? "", request.path)) ??
+      (await lastChangeOf(core, call.session, request.share ?? "", request.path));
     return { resolve: { known: change !== null, change } };
   }
   if (!asked) throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, "resolve names no request id");
@@ -68,6 +71,8 @@ const OWN_RESULT_CAUSES: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.STALE_FILE_ID,
 ]);
 
+const mayBeOwnResult = (error: unknown) => error instanceof HoldfastError && OWN_RESULT_CAUSES.has(error.code);
+
 /**
  * A replay skips no check, since its first attempt may never have arrived. But a call that did arrive may be rejected for
  * its own result: then it gets the recorded response.
@@ -80,8 +85,7 @@ export async function recordedIfRejected(
   try {
     return await work();
   } catch (error) {
-    const mayBeOwn = error instanceof HoldfastError && OWN_RESULT_CAUSES.has(error.code);
-    if (!mayBeOwn) throw error;
+    if (!mayBeOwnResult(error)) throw error;
     const { underWay, response } = (await firstAttemptOf(core, call)) ?? {};
     if (underWay)
       throw new HoldfastError(ErrorCode.NOT_READY, "the first attempt is still in flight", {
@@ -90,6 +94,24 @@ export async function recordedIfRejected(
     if (!response || response.error) throw error;
     return response;
   }
+}
+
+/** A delete by the session's client that waits for the last close of the file. */
+async function pendingDeleteOf(
+  core: NodeCore,
+  call: Call,
+  share: string,
+  asked: string,
+): Promise<v1.INameChangeRecord | null> {
+  const named = { share, path: asked, ignoreCase: true };
+  const found = await resolve(core, call, named, { use: "write", access: 0, allowsStream: true }).catch(
+    (error: unknown) => (mayBeOwnResult(error) ? null : Promise.reject(error)),
+  );
+  if (!found?.stat) return null;
+  const file = { share, path: found.path, deleterGuid: call.session.record.clientGuid ?? null };
+  const { error, deletePending } = await core.options.coordinator.query({ file });
+  if (error) throw HoldfastError.fromDetail(error);
+  return deletePending ? { share, path: found.path, kind: v1.EffectKind.EFFECT_DELETE } : null;
 }
 
 /** What the session's client did to a name, if no other client has changed that since (semantics.md B7). */

@@ -38,8 +38,8 @@ export async function replayedCreate(
   // The rest of its compound says what the file was opened for.
   if (request.header.NextCommand === 0 || ((open.desiredAccess ?? 0) & DELETE) === 0) throw error;
   // A file that other clients have open is deleted when they close it.
-  if (code === ErrorCode.DELETE_PENDING) return withoutHandle(open, { kind: EFFECT_DELETE });
-  const done = code === ErrorCode.OBJECT_NAME_NOT_FOUND ? await lastChange(request, path) : null;
+  if (code !== ErrorCode.OBJECT_NAME_NOT_FOUND && code !== ErrorCode.DELETE_PENDING) throw error;
+  const done = await lastChange(request, path);
   if (done?.kind === EFFECT_DELETE || (done?.kind === EFFECT_RENAME && !open.deleteOnClose))
     return withoutHandle(open, done);
   throw error;

@@ -3,7 +3,7 @@ import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { type Id, own } from "../ids.js";
-import { markDeleted } from "../steps/changes.js";
+import { markDeleted, noteDeleter } from "../steps/changes.js";
 import { breakLeases } from "../steps/breaks.js";
 import { isGainingName } from "../steps/early.js";
 import { unknownHandle } from "../steps/fence.js";
@@ -54,6 +54,7 @@ export function attemptDisposition(tx: Tx, attempt: DispositionAttempt): v1.ICom
     for (const other of tx.store.handles.paths.at(handle.share, handle.path)) {
       if (!other.deleteSet || other.fileId !== handle.fileId) continue;
       other.deleteSet = false;
+      noteDeleter(tx, other, other.client);
       tx.touchHandle(other);
     }
     tx.wakeHandle(handle);
@@ -66,7 +67,7 @@ export function attemptDisposition(tx: Tx, attempt: DispositionAttempt): v1.ICom
   if (moving !== undefined) return parkDisposition(tx, attempt, effectText(moving));
   const waiting = breakLeases(tx, handle.share, handle.fileId, "delete", handle);
   if (waiting.length > 0) return parkDisposition(tx, attempt, waitingText(waiting));
-  markDeleted(tx, handle);
+  markDeleted(tx, handle, handle.client);
   return done(handle);
 }
 

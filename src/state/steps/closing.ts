@@ -12,7 +12,7 @@ import type { EffectRow } from "../tables/records.js";
 import type { SessionRow } from "../tables/sessions.js";
 import { fail, type Tx } from "../tx.js";
 import { leaveLease, startBreak } from "./lease-rows.js";
-import { noteChanged, parentKeyOf, passDelete } from "./changes.js";
+import { deleterOf, noteChanged, parentKeyOf, passDelete } from "./changes.js";
 import { endDelegations } from "./delegation-rows.js";
 import { pendingCloseOf } from "./bulk-close.js";
 import { byHandleId } from "./order.js";
@@ -148,11 +148,11 @@ function deleteEffect(tx: Tx, handle: HandleRow, reason: CloseReason, parentKey:
   const heir = [...others].sort(byHandleId)[0];
   if (heir !== undefined) {
     if (isKept(tx, heir)) return null;
-    passDelete(tx, heir, parentKey);
+    passDelete(tx, heir, deleterOf(handle), parentKey);
     if (tx.has("deleteBreaksHandles")) recallHandles(tx, handle, file.fileId);
     return null;
   }
-  const streams = deferDelete(tx, share, path, file);
+  const streams = deferDelete(tx, share, path, file, deleterOf(handle));
   for (const stream of streams) recallHandles(tx, handle, stream.fileId);
   if (streams.length > 0) return null;
   const byClient = reason === "client";

@@ -382,9 +382,10 @@ function mayDelete(tx: Tx, attempt: EffectAttempt): Step | "done" {
   if (waiting !== null) return waiting;
   const open = holders.filter((other) => other.holds).sort(byHandleId);
   const [heir] = open;
-  if (heir === undefined) return deferDelete(tx, share, path, effect).length > 0 ? "done" : null;
+  const deleter = attempt.session.client;
+  if (heir === undefined) return deferDelete(tx, share, path, effect, deleter).length > 0 ? "done" : null;
   if (keepOpen(tx, effect, [...open, ...openStreams(tx, share, path)])) return null;
-  passDelete(tx, heir, idOf(effect.parentKey));
+  passDelete(tx, heir, deleter, idOf(effect.parentKey));
   return "done";
 }
 

@@ -2,6 +2,7 @@ import { decodeCommand } from "../../wire/decoded.js";
 import { v1 } from "../../wire/index.js";
 import { isBelow, isRemoved } from "../../wire/paths.js";
 import { EventKind } from "../events.js";
+import { bytesOf } from "../ids.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import type { EffectRow } from "../tables/records.js";
 import { failed, type Tx } from "../tx.js";
@@ -161,10 +162,12 @@ function finishCreate(tx: Tx, effect: EffectRow, outcome: v1.IFinishEffect): v1.
 
 function finishDelete(tx: Tx, effect: EffectRow, outcome: v1.IFinishEffect): v1.ICommandResult {
   const r = effect.r;
-  noteNameChangeBy(tx, effect, r.path, r.directory);
+  const handle = handleOfEffect(tx, effect);
+  // The last close may be that of another client than the one which has asked for the delete.
+  const deleter = handle?.extras?.deleterGuid;
+  noteNameChangeBy(tx, deleter ? { r: { ...r, clientGuid: bytesOf(deleter) } } : effect, r.path, r.directory);
   forgetTokens(tx, r.share, r.path);
   followKept(tx, effect, r.path, r.fileId, outcome.keptAt ?? "");
-  const handle = handleOfEffect(tx, effect);
   noteChangedBy(tx, effect, r.path);
   if (handle?.state !== v1.HandleState.HANDLE_CLOSING) return plainDone(tx, effect, outcome);
   // What the close has stored stays, unless the node that deleted the file says otherwise.

@@ -4,11 +4,13 @@
  */
 import { fileOfStream, streamsDirectory } from "../../wire/paths.js";
 import type { v1 } from "../../wire/index.js";
+import type { Id } from "../ids.js";
 import { Access, accessGroups } from "../rules/access.js";
 import type { OpenMode } from "../rules/share-mode.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import { ShareBit } from "../tables/small-fields.js";
 import type { Tx } from "../tx.js";
+import { noteDeleter } from "./changes.js";
 import { byHandleId } from "./order.js";
 
 /** The handles of a file's named streams, in a fixed order. */
@@ -49,11 +51,18 @@ export function conflictsElsewhere(
 }
 
 /** Leaves the deletion of a file to the close of its last stream. Returns the open streams; with none, nothing is deferred. */
-export function deferDelete(tx: Tx, share: string, path: string, file: v1.IPendingDelete): HandleRow[] {
+export function deferDelete(
+  tx: Tx,
+  share: string,
+  path: string,
+  file: v1.IPendingDelete,
+  deleter: Id,
+): HandleRow[] {
   const streams = openStreams(tx, share, path);
   const [heir] = streams;
   if (heir !== undefined) {
     heir.more().deletes = { fileId: file.fileId ?? "", directory: file.directory ?? false };
+    noteDeleter(tx, heir, deleter);
     tx.touchHandle(heir);
   }
   return streams;

@@ -12,6 +12,7 @@ export interface HandleExtras {
   appInstance: v1.IAppInstance | null;
   leaseRequest: v1.ILeaseRequest | null;
   deletes: v1.IPendingDelete | null;
+  deleterGuid: Id;
   blob: Uint8Array;
   closeResult: Uint8Array;
   closeReason: string;
@@ -89,6 +90,7 @@ export class HandleRow extends SmallFields {
       appInstance: null,
       leaseRequest: null,
       deletes: null,
+      deleterGuid: "",
       blob: EMPTY,
       closeResult: EMPTY,
       closeReason: "",
@@ -221,6 +223,7 @@ export class HandleRow extends SmallFields {
       if (extras.appInstance !== null) record.appInstance = extras.appInstance;
       if (extras.leaseRequest !== null) record.leaseRequest = extras.leaseRequest;
       if (extras.deletes !== null) record.deletes = extras.deletes;
+      if (extras.deleterGuid !== "") record.deleterGuid = bytesOf(extras.deleterGuid);
       if (extras.uid !== null) record.uid = extras.uid;
       record.blob = extras.blob;
       record.closeResult = extras.closeResult;
@@ -296,6 +299,7 @@ function fillExtras(row: HandleRow, record: v1.IHandleRecord): void {
   if (record.appInstance) row.more().appInstance = record.appInstance;
   if (record.leaseRequest) row.more().leaseRequest = record.leaseRequest;
   if (record.deletes) row.more().deletes = record.deletes;
+  if (record.deleterGuid?.length) row.more().deleterGuid = idOf(record.deleterGuid);
   if (typeof record.uid === "number") row.more().uid = record.uid;
   if (record.blob?.length) row.more().blob = new Uint8Array(record.blob);
   if (record.closeResult?.length) row.more().closeResult = new Uint8Array(record.closeResult);

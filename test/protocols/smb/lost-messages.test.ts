@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { persistentOf, type SmbServer } from "../../../src/protocols/smb/model.js";
 import {
+  STATUS_DELETE_PENDING,
   STATUS_INVALID_PARAMETER,
   STATUS_LOCK_NOT_GRANTED,
   STATUS_OBJECT_NAME_COLLISION,
@@ -14,6 +15,7 @@ import { SmbWorld } from "./world.js";
 
 const OK = "0";
 const NOT_FOUND = STATUS_OBJECT_NAME_NOT_FOUND.toString(16);
+const DELETE_PENDING = STATUS_DELETE_PENDING.toString(16);
 const COLLISION = STATUS_OBJECT_NAME_COLLISION.toString(16);
 
 let world: SmbWorld;
@@ -191,6 +193,30 @@ describe("SMB: what a client that is back must not lose or get", () => {
     assert.equal(await replay(requests.rename("renamed", "kept")), NOT_FOUND);
     assert.deepEqual(names(), ["again", "kept", "later", "theirs"]);
   });
+
+  for (const [call, remove] of Object.entries({ unlink: requests.unlink, rmdir: requests.rmdir }))
+    it(`a replayed ${call} of what a third client has open succeeds only for the client that has deleted it`, async () => {
+      const [rival, holder] = [new LinuxClient(world, 2), new LinuxClient(world, 3)];
+      for (const client of [rival, holder]) await client.connect(n2);
+      await (call === "rmdir" ? linux.send(...requests.mkdir("Job")) : make("Job"));
+      const options = call === "rmdir" ? 1 : 0;
+      const { file } = await holder.smb.create("Job", {
+        access: 0x81,
+        disposition: Disposition.OPEN,
+        options,
+      });
+      assert.equal(await linux.send(...remove("job")), OK);
+      await failOver();
+      const replays = async () => {
+        const outcomes: string[] = [];
+        for (const client of [linux, rival, holder])
+          outcomes.push(await client.send(...replayed(remove("job"))));
+        return outcomes;
+      };
+      assert.deepEqual(await replays(), [OK, DELETE_PENDING, DELETE_PENDING]);
+      assert.equal(await holder.send(requests.close(file)), OK);
+      assert.deepEqual([await replays(), names()], [[OK, NOT_FOUND, NOT_FOUND], []]);
+    });
 
   it("keeps its lock while it needs two echo intervals to notice a silent host", async () => {
     const file = await linux.open("f");
