@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../src/wire/errors.js";
 import type { v1 } from "../../src/wire/index.js";
-import { earlyWorld } from "./early-world.js";
+import { assertWaits, earlyWorld, leased } from "./early-world.js";
 import { PosixClient } from "./posix-client.js";
 import { guidOf, quiet, TestClient, World } from "./world.js";
 
@@ -123,6 +123,30 @@ describe("a replay of a call by path", () => {
     );
     isArmed = true;
     await client.refused(ErrorCode.OBJECT_NAME_NOT_FOUND, { remove: { share, path: "d", directory: true } });
+  });
+
+  it("does not run in place of a parked first attempt that is set back meanwhile", async () => {
+    let afterLookUp = async () => {};
+    const { world, n1, alice, bob } = await earlyWorld((inner) => ({
+      ...inner,
+      async query(query) {
+        const response = await inner.query(query);
+        if (query.slot && response.slots?.[0]?.underWay) await afterLookUp();
+        return response;
+      },
+    }));
+    await (await n1.vfs.create("job")).close();
+    const { handle = null } = await bob.openFile("job", leased("job"));
+    const [remove, request] = [{ remove: { share, path: "job" } }, alice.requestId()];
+    await assertWaits(alice.ask(remove, { request }));
+    await n1.vfs.unlink("job");
+    afterLookUp = async () => {
+      const [{ id: pendingId, sessionId } = assert.fail("nothing is parked")] = world.coordinator.state.pending();
+      const fence = { sessionId, epoch: 1, node: "n1", nodeIncarnation: 1 };
+      assert.ifError(world.coordinator.apply({ cancelPending: { fence, pendingId, callerGone: true } }).error);
+      await bob.must({ close: { handle } }, { request: bob.requestId() });
+    };
+    await alice.refused(ErrorCode.OBJECT_NAME_NOT_FOUND, remove, { request, replay: true });
   });
 
   it("gets its stored response, whatever has become of the name and its directory", async () => {

@@ -13,7 +13,7 @@ import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, handleOf, needPosix, onHandle, type Reply } from "./call.js";
 import { type EffectRequest, effectCall, throughHandle } from "./effect.js";
 import { closeOrphans, inWayOfName } from "./orphans.js";
-import { firstAttemptOf, recordedIfRejected } from "./outcome.js";
+import { firstResponseOf, recordedIfRejected } from "./outcome.js";
 import { labelsOfNew } from "./posix-change.js";
 import { stagedFiles } from "./staged-files.js";
 import { MAKES_DIRECTORY, needPuts, stagedId } from "./put.js";
@@ -342,8 +342,8 @@ export async function makeDirectoryCall(
 }
 
 /**
- * The file that a call removes or renames. Null: it is gone, but the first attempt of this replay is in the log and may have taken
- * it, so the state responds.
+ * The file that a call removes or renames. Null: it is gone, but the first attempt of this replay may have taken it, and the
+ * state has its response.
  */
 export async function existing(
   core: NodeCore,
@@ -351,7 +351,7 @@ export async function existing(
   path: string,
   stat: VfsStat | null,
 ): Promise<VfsStat | null> {
-  if (stat === null && !(await firstAttemptOf(core, call))?.known) throw noSuchName(path);
+  if (stat === null && (await firstResponseOf(core, call)) === null) throw noSuchName(path);
   return stat;
 }
 

@@ -58,6 +58,13 @@ export async function firstAttemptOf(core: NodeCore, call: Call): Promise<v1.IRe
   return (await resolveCall(core, call, { request: call.request })).resolve ?? null;
 }
 
+/** The response that a replay's first attempt has got; null: none. Throws NOT_READY while that is in flight: it may end without one. */
+export async function firstResponseOf(core: NodeCore, call: Call): Promise<v1.IFileResponse | null> {
+  const { underWay, response = null } = (await firstAttemptOf(core, call)) ?? {};
+  if (!underWay) return response;
+  throw new HoldfastError(ErrorCode.NOT_READY, "the first attempt is still in flight", { retryAfterMs: 20 });
+}
+
 /** What the node's own checks say to names that a first attempt has changed, or that other clients have changed since. */
 const OWN_RESULT_CAUSES: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.ACCESS_DENIED,
@@ -86,11 +93,7 @@ export async function recordedIfRejected(
     return await work();
   } catch (error) {
     if (!mayBeOwnResult(error)) throw error;
-    const { underWay, response } = (await firstAttemptOf(core, call)) ?? {};
-    if (underWay)
-      throw new HoldfastError(ErrorCode.NOT_READY, "the first attempt is still in flight", {
-        retryAfterMs: 20,
-      });
+    const response = await firstResponseOf(core, call);
     if (!response || response.error) throw error;
     return response;
   }
