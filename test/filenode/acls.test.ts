@@ -117,6 +117,17 @@ describe("ACLs in the file node", () => {
     assert.deepEqual(await namesFor(anna, "private"), ["f"]);
   });
 
+  it("give a creator's access to the replay of its create, and to no other replay", async () => {
+    await setAcl("private", allow(ANNA), allow(BEN, access.all, 0));
+    const [create, request] = [ben.openRequest("private/dropped"), ben.requestId()];
+    await ben.must(create, { request });
+    await ben.must(create, { request, replay: true });
+    await ben.must(create, { replay: true });
+    const other = ben.openRequest("private/dropped", opening(access.readData));
+    for (const replay of [false, true])
+      await ben.refused(ACCESS_DENIED, other, { request: ben.requestId(), replay });
+  });
+
   it("cut MAXIMUM_ALLOWED; traversing brings no right to list, and an unlogged open none to read", async () => {
     await setAcl("private", allow(BEN, FileRights.execute));
     for (const desired of [access.maximumAllowed, access.execute]) {

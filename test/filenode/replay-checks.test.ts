@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../src/wire/errors.js";
-import type { v1 } from "../../src/wire/index.js";
+import { v1 } from "../../src/wire/index.js";
 import { assertWaits, earlyWorld, leased } from "./early-world.js";
 import { PosixClient } from "./posix-client.js";
 import { guidOf, quiet, TestClient, World } from "./world.js";
@@ -141,9 +141,12 @@ describe("a replay of a call by path", () => {
     await assertWaits(alice.ask(remove, { request }));
     await n1.vfs.unlink("job");
     afterLookUp = async () => {
-      const [{ id: pendingId, sessionId } = assert.fail("nothing is parked")] = world.coordinator.state.pending();
+      const [{ id: pendingId, sessionId } = assert.fail("nothing is parked")] =
+        world.coordinator.state.pending();
       const fence = { sessionId, epoch: 1, node: "n1", nodeIncarnation: 1 };
-      assert.ifError(world.coordinator.apply({ cancelPending: { fence, pendingId, callerGone: true } }).error);
+      assert.ifError(
+        world.coordinator.apply({ cancelPending: { fence, pendingId, callerGone: true } }).error,
+      );
       await bob.must({ close: { handle } }, { request: bob.requestId() });
     };
     await alice.refused(ErrorCode.OBJECT_NAME_NOT_FOUND, remove, { request, replay: true });
@@ -163,6 +166,24 @@ describe("a replay of a call by path", () => {
     assert.deepEqual(await both(true), first);
     assert.notEqual(await vfs.stat("empty/new"), null);
   });
+});
+
+describe("a replay of a create with an allocation", () => {
+  for (const by of ["request id", "create guid"])
+    it(`is rejected on a full share unless its first attempt is known by its ${by}`, async () => {
+      const { n1, alice } = await earlyWorld();
+      const create = (path: string) =>
+        alice.openRequest(path, { disposition: v1.Disposition.CREATE, allocation: 9 });
+      const id = () => (by === "request id" ? { request: alice.requestId() } : {});
+      const [first, superseding] = [id(), { disposition: v1.Disposition.OVERWRITE_IF, allocation: 9 }];
+      const made = alice.openRequest("made", superseding);
+      const { open } = await alice.must(made, first);
+      n1.vfs.space = async () => ({ totalBytes: 100, freeBytes: 0, availableBytes: 0 });
+      const again = await alice.must(made, { ...first, replay: true });
+      assert.deepEqual(again.open?.handle, open?.handle);
+      await alice.refused(ErrorCode.DISK_FULL, create("new"), { ...id(), replay: true });
+      assert.equal(await n1.vfs.stat("new"), null);
+    });
 });
 
 describe("a client that has lost the response to a lock", () => {

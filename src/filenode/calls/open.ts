@@ -30,6 +30,7 @@ import { overtaken } from "./effect.js";
 import { openReply, statAgain, statGranted } from "./open-reply.js";
 import { accessBeyondAcl, checkDisposition, openCommand, replacesContent, wantedBy } from "./open-request.js";
 import { closeOrphans, inWayOfOpen } from "./orphans.js";
+import { hasFirstAttempt } from "./outcome.js";
 import { withinAcl } from "./rights.js";
 import { accessAsCreator, aclFieldsOf } from "./security.js";
 import { maximalAccess } from "./info.js";
@@ -86,7 +87,11 @@ export async function openCall(core: NodeCore, call: Call, asked: v1.IOpenReques
       if (file.permissions !== null || file.link !== undefined)
         Object.assign(command, await aclFieldsOf(file, request));
       Object.assign(command, accessBeyondAcl(core, call, file, command));
-      if (request.allocation && !call.replay) await needSpace(file, request);
+      if (request.allocation)
+        await needSpace(file, request).catch(async (error: unknown) => {
+          // The first attempt may have taken the space itself.
+          if (!(await hasFirstAttempt(core, call, request, path))) throw error;
+        });
       return await grant(core, { call, file, command, request, revision });
     } catch (error) {
       if (!overtaken(error) || tries >= core.limits.observationTriesMax) throw error;

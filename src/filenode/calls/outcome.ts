@@ -1,6 +1,7 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { isSamePath } from "../../wire/folded.js";
 import { v1 } from "../../wire/index.js";
+import { sameBytes } from "../../wire/same-bytes.js";
 import type { NodeCore } from "../core.js";
 import { resolve, resolveShare } from "../resolve.js";
 import { effectReply } from "../effects/outcome.js";
@@ -65,6 +66,31 @@ export async function firstResponseOf(core: NodeCore, call: Call): Promise<v1.IF
   throw new HoldfastError(ErrorCode.NOT_READY, "the first attempt is still in flight", { retryAfterMs: 20 });
 }
 
+/** Whether the first attempt of a replayed open is in the log, by its request id or its create guid (semantics.md B2). */
+export async function hasFirstAttempt(
+  core: NodeCore,
+  call: Call,
+  { share = null, createGuid, handleId }: v1.IOpenRequest,
+  path: string,
+): Promise<boolean> {
+  if (!call.replay) return false;
+  if ((await firstAttemptOf(core, call))?.known) return true;
+  const isFirst = (handle: v1.IHandleRecord) =>
+    (!!handleId?.length && sameBytes(handle.id, handleId)) ||
+    (!!createGuid?.length && !!handle.replayEligible && sameBytes(handle.createGuid, createGuid));
+  if ([...call.session.handles.values()].some(({ record }) => isFirst(record))) return true;
+  // The second query finds a file that was renamed while its client was away.
+  for (const query of [
+    { file: { share, path } },
+    { handlesAwaiting: call.session.record.clientGuid ?? null },
+  ]) {
+    const { error, handles } = await core.options.coordinator.query(query);
+    if (error) throw HoldfastError.fromDetail(error);
+    if (handles?.some(isFirst)) return true;
+  }
+  return false;
+}
+
 /** What the node's own checks say to names that a first attempt has changed, or that other clients have changed since. */
 const OWN_RESULT_CAUSES: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.ACCESS_DENIED,
@@ -78,7 +104,8 @@ const OWN_RESULT_CAUSES: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.STALE_FILE_ID,
 ]);
 
-const mayBeOwnResult = (error: unknown) => error instanceof HoldfastError && OWN_RESULT_CAUSES.has(error.code);
+const mayBeOwnResult = (error: unknown) =>
+  error instanceof HoldfastError && OWN_RESULT_CAUSES.has(error.code);
 
 /**
  * A replay skips no check, since its first attempt may never have arrived. But a call that did arrive may be rejected for

@@ -19,6 +19,7 @@ import type { Resolved } from "../resolution.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, needFeature, type Reply } from "./call.js";
 import { effectCall, throughHandle } from "./effect.js";
+import { hasFirstAttempt } from "./outcome.js";
 import { fileOfStream } from "../../wire/paths.js";
 import { atPath } from "../files/locate.js";
 import { needAccess } from "./handle-access.js";
@@ -136,11 +137,12 @@ export async function lookupCall(core: NodeCore, { accounts }: v1.ILookupRequest
 export async function accessAsCreator(
   core: NodeCore,
   call: Call,
-  { share = null, handleId }: v1.IOpenRequest,
+  request: v1.IOpenRequest,
   path: string,
 ): Promise<number> {
+  const { share = null, handleId } = request;
   const { handles } = await core.options.coordinator.query({ file: { share, path } });
-  return (handles ?? [])
+  const granted = (handles ?? [])
     .filter(
       ({ principal, state }) =>
         principal === call.session.record.principal && state !== v1.HandleState.HANDLE_CLOSED,
@@ -148,4 +150,5 @@ export async function accessAsCreator(
     .filter((handle) => handle.path === path && handle.createAction === v1.CreateAction.CREATED)
     .filter(({ id }) => !call.authSys?.isTrusted || sameBytes(id, handleId))
     .reduce((mask, { grantedAccess }) => mask | (grantedAccess ?? 0), 0);
+  return granted !== 0 && (await hasFirstAttempt(core, call, request, path)) ? granted : 0;
 }
