@@ -60,7 +60,7 @@ describe("WebDAV of a cluster", function () {
   const content = async (node: string, path: string) => (await withRetries("GET", node, path)).body;
 
   // What an owner leaves after each single step, its successor ends: test/filenode/crash.
-  it("changes a file once when its node dies on the way, and knows the repeat of who had no answer", async () => {
+  it("changes a file once when its node dies on the way, and judges the repeat by its condition", async () => {
     for (const [dying, other] of [
       ["n1", "n2"],
       ["n2", "n1"],
@@ -70,11 +70,12 @@ describe("WebDAV of a cluster", function () {
       const change = { body: `new at ${dying}`, headers: { "if-match": headers["etag"] ?? "" } };
       await assert.rejects(once("PUT", dying, path, change));
       await until(`${dying} is dead`, WITHIN_MS, () => !cluster.isRunning(dying));
-      assert.ok(["old", change.body].includes(await content("n3", path)));
-      assert.equal(await status("PUT", "n3", path, change), 204);
+      const left = await content("n3", path);
+      assert.ok(["old", change.body].includes(left));
+      assert.equal(await status("PUT", "n3", path, change), left === "old" ? 204 : 412);
       assert.equal(await content(other, path), change.body);
       const { ino } = statSync(join(cluster.share, path));
-      assert.equal(await status("PUT", "n3", path, change), 204);
+      assert.equal(await status("PUT", "n3", path, change), 412);
       assert.equal(statSync(join(cluster.share, path)).ino, ino, "it was changed once more");
       await withRetries("PUT", "n3", path, { body: "somebody else's" });
       assert.equal(await status("PUT", "n3", path, change), 412);

@@ -6,7 +6,7 @@ import { etagOf } from "./conditions.js";
 import { DavError, isDenied } from "./errors.js";
 import type { Exchange } from "./exchange.js";
 import type { Info, OpenFile } from "./files.js";
-import { locksAt } from "./locks.js";
+import { type Lock, locksAt } from "./locks.js";
 import type { Place } from "./places.js";
 import { inPieces, Upload } from "./upload.js";
 import { readerOf } from "./version.js";
@@ -86,7 +86,8 @@ async function stored(
 
 /**
  * A client whose response was lost with a node comes again with the conditions of before, and gives its file up at 412. Where the
- * very content that it brings stands there already, what it asks for has happened (RFC 9110, 13.1.1).
+ * very content that it brings stands there already, what it asks for has happened (RFC 9110, 13.1.1). That holds only under the
+ * client's own lock. Otherwise the content may be a rival's, as when two clients claim one name or increment one counter.
  */
 async function repeated(exchange: Exchange, place: Place, info: Info, rejection: DavError): Promise<void> {
   const length = exchange.header("content-length");
@@ -94,6 +95,9 @@ async function repeated(exchange: Exchange, place: Place, info: Info, rejection:
   // Without If-Match or If-None-Match it is no repeat, but something else that does not hold.
   if (exchange.header("if-match") === undefined && exchange.header("if-none-match") === undefined)
     throw rejection;
+  const isOwn = ({ exclusive, token, principal }: Lock) =>
+    exclusive && principal === exchange.user.principal && exchange.tokens.has(token);
+  if (!locksAt(exchange.server.view, place).some(isOwn)) throw rejection;
   exchange.goOn();
   const file = await exchange.files.open(place, "read");
   try {

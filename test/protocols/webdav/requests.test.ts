@@ -74,17 +74,28 @@ describe("requests of WebDAV", () => {
     assert.equal(await status("GET", `${url}/.holdfast/x`), 404);
   });
 
-  it("with conditions are judged by the entity tag; a repeat whose answer was lost is no conflict", async () => {
+  it("with conditions are judged by the entity tag, also if a rival has stored the same content", async () => {
     const at = `${url}/tagged`;
     const etag = (await ask("PUT", at, { body: "one" })).headers["etag"] ?? "";
     assert.equal(await status("GET", at, { headers: { "if-none-match": etag } }), 304);
     assert.equal(await status("PUT", at, { body: "two", headers: { "if-match": etag } }), 204);
-    // The same again, with the tag of before: what it asks for has happened.
-    assert.equal(await status("PUT", at, { body: "two", headers: { "if-match": etag } }), 204);
-    assert.equal(await status("PUT", at, { body: "two", headers: { "if-none-match": "*" } }), 204);
-    assert.equal(await status("PUT", at, { body: "six", headers: { "if-match": etag } }), 412);
-    assert.equal(await status("PUT", at, { body: "three", headers: { "if-none-match": "*" } }), 412);
+    for (const body of ["two", "six", "three"])
+      for (const headers of [{ "if-match": etag }, { "if-none-match": "*" }])
+        assert.equal(await status("PUT", at, { body, headers }), 412);
     assert.equal((await ask("GET", at)).body, "two");
+  });
+
+  it("with conditions may be repeated by the holder of the file's lock", async () => {
+    const at = `${url}/repeated`;
+    const etag = (await ask("PUT", at, { body: "one" })).headers["etag"] ?? "";
+    const token = await lock(at);
+    const save = (body: string, more: Record<string, string> = { if: `(<${token}>)` }) =>
+      status("PUT", at, { body, headers: { "if-match": etag, ...more } });
+    assert.deepEqual(
+      [await save("two"), await save("two"), await save("six"), await save("two", {})],
+      [204, 204, 412, 412],
+    );
+    assert.equal(await status("UNLOCK", at, { headers: { "lock-token": `<${token}>` } }), 204);
   });
 
   it("that save with the same tag at the same time do not overwrite each other", async () => {
