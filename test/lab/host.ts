@@ -57,7 +57,7 @@ export class Host {
   #keeper: ChildProcess | undefined;
 
   constructor(
-    private readonly site: Site,
+    readonly site: Site,
     readonly name: string,
     readonly address: string,
   ) {}

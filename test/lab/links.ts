@@ -1,4 +1,6 @@
-import type { Host } from "./host.js";
+import { spawn } from "node:child_process";
+import { type Host, NETWORKS } from "./host.js";
+import { collect, outputOf } from "./processes.js";
 
 /** Every packet counts as one of this size, so that a rate in bits is one in packets. */
 const PACKET_BYTES = 1600;
@@ -54,6 +56,33 @@ export function limitRate(host: Host, megabits: number): Promise<void> {
 /** Ends loss and delay. */
 export async function restoreLink(host: Host): Promise<void> {
   for (const qdisc of ["root", "clsact"]) await host.run(["tc", "qdisc", "del", "dev", "eth0", qdisc]);
+}
+
+/** From now on the switch passes only so much to the host. */
+export function narrowPort(host: Host, kilobits: number): Promise<void> {
+  return tcAtPort(host, `qdisc replace dev PORT root tbf rate ${kilobits}kbit burst 16k latency 50ms`);
+}
+
+/** As with a wrong MTU, the switch drops larger frames from and to the host, and tells neither end. */
+export async function dropLargeFrames(host: Host, bytesMax: number): Promise<void> {
+  const [loadLength, dropIfLarger] = ["128 0 0 0", `37 0 1 ${bytesMax}`];
+  await tcAtPort(host, "qdisc replace dev PORT clsact");
+  for (const direction of ["ingress", "egress"])
+    await tcAtPort(
+      host,
+      `filter add dev PORT ${direction} bpf direct-action bytecode`,
+      `4,${loadLength},${dropIfLarger},6 0 0 2,6 0 0 0`,
+    );
+}
+
+/** Ends `narrowPort` or `dropLargeFrames`. */
+export async function restorePort(host: Host): Promise<void> {
+  await Promise.any(["root", "clsact"].map((qdisc) => tcAtPort(host, `qdisc del dev PORT ${qdisc}`)));
+}
+
+async function tcAtPort({ site, name }: Host, words: string, ...last: string[]): Promise<void> {
+  const command = ["tc", ...words.replace("PORT", `${NETWORKS.hosts.port}-${name}`).split(" "), ...last];
+  outputOf(command, await collect(spawn("nsenter", [`--target=${site.initPid}`, "--net", ...command])));
 }
 
 async function tc(host: Host, words: string, ...last: string[]): Promise<void> {

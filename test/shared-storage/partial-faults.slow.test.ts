@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { existsSync, rmSync } from "node:fs";
+import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Session } from "../../src/client/index.js";
 import { createDisk, type TestDisk } from "../chaos/disks.js";
@@ -12,6 +12,7 @@ import { WITHIN_MS } from "../lab/processes.js";
 import { serviceDirectory } from "../service-user.js";
 import { itInSoak } from "../soak.js";
 import { until } from "../until.js";
+import { BAD_PORTS, badPort, type Fault, rolesIn, STEP_MS_MAX, withForcedTransfer } from "./ill-node.js";
 import { CALL_MS, Job } from "./main-job/job.js";
 import { libraryClient } from "./main-job/library.js";
 import { scriptedNfsClient } from "./main-job/nfs-talker.js";
@@ -19,19 +20,6 @@ import { Route } from "./main-job/route.js";
 import { smbClient } from "./main-job/smb.js";
 import { atEachNode } from "./main-job/through.js";
 import { EVEN, Scene } from "./virtual-ips/scene.js";
-
-/** As docs/reference/guarantees.md promises. */
-const STEP_MS_MAX = 10_000;
-const FORCED_MS_MAX = 5_000;
-
-interface Fault {
-  /** Its client holds the common lock when the fault begins. */
-  readonly victim: LabNode;
-  begin(): Promise<unknown>;
-  /** Runs while the fault lasts, once all clients have gone on. */
-  check(): Promise<unknown>;
-  end(): Promise<unknown>;
-}
 
 describe("the main job with the default lease, while a node is alive but ill", function () {
   this.timeout(4 * CALL_MS);
@@ -59,10 +47,7 @@ describe("the main job with the default lease, while a node is alive but ill", f
     if (directory !== "") rmSync(directory, { recursive: true, force: true });
   });
 
-  async function roles(): Promise<[leader: LabNode, follower: LabNode]> {
-    const leader = await lab().leader();
-    return [leader, lab().nodes.find((node) => node !== leader) as LabNode];
-  }
+  const roles = () => rolesIn(lab());
 
   const statusSays = (text: RegExp) =>
     until(`status says ${text}`, WITHIN_MS, async () => {
@@ -74,6 +59,7 @@ describe("the main job with the default lease, while a node is alive but ill", f
 
   /** A library, an SMB and an NFS client work at each node. Nothing is repaired but the fault itself. */
   async function through(fault: Fault): Promise<void> {
+    rmSync(fenceCalled(), { force: true });
     await lab().cli("addresses", "balance");
     const holders = [...(await Scene.in(lab()).untilSpread(EVEN))];
     const job = new Job(`job-${++jobs}`);
@@ -102,7 +88,12 @@ describe("the main job with the default lease, while a node is alive but ill", f
     }
     console.log(`      slowest: ${job.slowest.step}, ${job.slowest.ms} ms`);
     assert.ok(job.slowest.ms < STEP_MS_MAX, JSON.stringify([...job.longestMs]));
-    assert.ok(!existsSync(fenceCalled()), "a host was fenced");
+    const fenced = existsSync(fenceCalled()) ? readFileSync(fenceCalled(), "utf8").trim().split("\n") : [];
+    if (fenced.length > 0) console.log(`      fenced: ${fenced.join(", ")}`);
+    assert.deepEqual(
+      fenced.filter((name) => !fault.mayBeFenced || name !== fault.victim.name),
+      [],
+    );
     await atEachNode(lab(), async (sessions) => {
       for (const session of sessions) await job.verify(session);
     });
@@ -132,36 +123,6 @@ describe("the main job with the default lease, while a node is alive but ill", f
     };
   }
 
-  /** The transfer begins with the fault, before the cluster has reacted. */
-  function withForcedTransfer(fault: Fault, to: LabNode): Fault {
-    const words = [
-      "transfer",
-      "--node",
-      fault.victim.name,
-      "--to",
-      to.name,
-      "--force",
-      "--reason",
-      "it is ill",
-    ];
-    return {
-      ...fault,
-      async begin() {
-        await fault.begin();
-        const beganMs = performance.now();
-        const { code, stdout, stderr } = await lab().cli(...words);
-        const tookMs = Math.round(performance.now() - beganMs);
-        console.log(`      forced transfer: ${tookMs} ms`);
-        if (process.env["VERBOSE"]) console.log(stderr + stdout);
-        assert.equal(code, 0, stdout + stderr);
-        assert.match(stderr, /its lease is revoked/);
-        assert.match(stderr, /^no lease was revoked$|^the lease of n\d was revoked: .* moved its \d+ sessions/m);
-        assert.ok(tookMs <= FORCED_MS_MAX, `the transfer took ${tookMs} ms`);
-      },
-      check: async () => {},
-    };
-  }
-
   it("the link from the leader to a follower is broken", async () => {
     const [leader, follower] = await roles();
     await through(brokenLink(follower, [leader, follower]));
@@ -183,11 +144,20 @@ describe("the main job with the default lease, while a node is alive but ill", f
 
   it("an operator forces the sessions away from a node whose log disk hangs", async () => {
     const [leader, follower] = await roles();
-    await through(withForcedTransfer(hungDisk(follower), leader));
+    await through(withForcedTransfer(lab(), hungDisk(follower), leader));
   });
 
   itInSoak("an operator forces the sessions away from a node that does not hear the leader", async () => {
     const [leader, follower] = await roles();
-    await through(withForcedTransfer(brokenLink(follower, [leader, follower]), leader));
+    await through(withForcedTransfer(lab(), brokenLink(follower, [leader, follower]), leader));
   });
+
+  for (const [title, strike] of Object.entries(BAD_PORTS)) {
+    itInSoak(title, async () => through(await badPort(lab(), strike)));
+
+    itInSoak(`${title}, and an operator forces its sessions away`, async () => {
+      const [leader] = await roles();
+      await through(withForcedTransfer(lab(), await badPort(lab(), strike), leader));
+    });
+  }
 });
