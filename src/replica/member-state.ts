@@ -186,6 +186,8 @@ export class PeerHealth {
   /** It was behind, and by no less than `firstDelayRounds`. */
   behindRounds = 0;
   firstDelayRounds = 0;
+  /** This member's latest snapshot did not reach it, and it has not caught up since. */
+  hasMissedSnapshot = false;
 }
 
 /** What members said at their handshakes. */

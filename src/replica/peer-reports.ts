@@ -25,6 +25,8 @@ const SLOW_DISK_FACTOR = 4;
 export const DISK_STALL_MS = 1_000;
 /** Under load the stalls of an event loop come in bursts, so only a long time without one means something. */
 const CALM_MS = 60_000;
+/** A member that load keeps behind the log stalls more often than this, or has entries that wait to be applied. */
+const IDLE_MS = 2_000;
 /** A report is up to a round old, so a peer is behind only from this delay on. */
 const BEHIND_ROUNDS = 2;
 /** A delay that has grown by so much is no jitter. */
@@ -42,6 +44,12 @@ export function reportReceived({ reports }: Member, from: RaftId, report: v1.IPe
   if (peer !== undefined) peer.report = report;
 }
 
+/** After a snapshot that has failed, the next one does not excuse the peer's lag: they might all fail. */
+export function snapshotEnded({ reports }: Member, to: RaftId, isInstalled: boolean): void {
+  const peer = reports.peers.get(to);
+  if (peer !== undefined) peer.hasMissedSnapshot = !isInstalled;
+}
+
 /** Called at each tick. True if a round has passed. */
 export function exchangeReports(member: Member, nowMs: number): boolean {
   const { reports, raftId, position, transport } = member;
@@ -55,7 +63,7 @@ export function exchangeReports(member: Member, nowMs: number): boolean {
   reports.ledRounds = member.role.ready ? reports.ledRounds + 1 : 0;
   // Without a leader no member can catch up.
   if (member.role.leaderId !== 0) countDelays(member);
-  const report = ownReport(member);
+  const report = { ...ownReport(member), idle: isIdle(member) };
   for (const id of ids) if (member.connected.has(id)) transport.send(id, { report });
   transport.flush();
   return true;
@@ -80,9 +88,11 @@ function countDelays({ reports, position, raft }: Member): void {
     // The last report of a silent peer says nothing of the present.
     if (!isHeard(peer)) continue;
     peer.delayRounds = appliedByRound.filter((index) => index > (peer.report.applied ?? Infinity)).length;
-    const isLate =
-      peer.delayRounds >= Math.max(BEHIND_ROUNDS, peer.firstDelayRounds) &&
-      !raft.status().progress.some((each) => each.id === id && each.state === "snapshot");
+    if (peer.delayRounds < BEHIND_ROUNDS) peer.hasMissedSnapshot = false;
+    const receivesSnapshot =
+      !peer.hasMissedSnapshot &&
+      raft.status().progress.some((each) => each.id === id && each.state === "snapshot");
+    const isLate = peer.delayRounds >= Math.max(BEHIND_ROUNDS, peer.firstDelayRounds) && !receivesSnapshot;
     peer.behindRounds = isLate ? peer.behindRounds + 1 : 0;
     if (peer.behindRounds <= 1) peer.firstDelayRounds = peer.delayRounds;
   }
@@ -92,18 +102,26 @@ function countDelays({ reports, position, raft }: Member): void {
   reports.calmRounds = isCalm ? reports.calmRounds + 1 : 0;
 }
 
-/** A new leader first gives the peer time to catch up from it. Where load stalls both, a failover would only add to that. */
+/**
+ * A new leader first gives the peer time to catch up from it. Where load stalls both, a failover would only add to that. An idle
+ * peer is not held up by load, but waits for entries.
+ */
 function fallsBehind(member: Member, peer: PeerHealth): boolean {
   return (
     isHeard(peer) &&
     peer.delayRounds >= peer.firstDelayRounds + GROWTH_ROUNDS &&
     member.reports.ledRounds > LASTING_ROUNDS &&
-    !(peer.report.stalls && hasStalled(member))
+    !(peer.report.stalls && !peer.report.idle && hasStalled(member))
   );
 }
 
 function hasStalled({ clock, fitness }: Member): boolean {
   return clock.monotonicMs() - fitness.lastStallMs < CALM_MS;
+}
+
+function isIdle({ clock, fitness, raft }: Member): boolean {
+  const { commit, applied } = raft.status();
+  return applied >= commit && clock.monotonicMs() - fitness.lastStallMs >= IDLE_MS;
 }
 
 export function ownReport(member: Member): v1.IPeerReport {

@@ -8,6 +8,7 @@ import type { ReplicaStorage } from "./deps.js";
 import { fail } from "./health.js";
 import type { Member } from "./member.js";
 import type { Transfer } from "./member-state.js";
+import { snapshotEnded } from "./peer-reports.js";
 
 /**
  * Sends a snapshot to a follower that is too far behind for the log, at most one to each (lesson L45). The core pins the
@@ -22,6 +23,7 @@ export function sendSnapshot(member: Member, to: RaftId, meta: SnapshotMeta, mes
   const ended = (ok: boolean, why: string): void => {
     transfers.delete(to);
     log.info({ to, index: meta.index, ok, why }, ok ? "snapshot installed" : "snapshot not delivered");
+    if (!transfer.cancelled) snapshotEnded(member, to, ok);
     report(member, to, ok);
   };
   run(member, to, message, transfer).then(

@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
 import { LaggingNodes } from "../../src/coordinator/lagging-nodes.js";
+import type { ReplicaConfig } from "../../src/replica/index.js";
+import { stalled } from "../../src/replica/ticks.js";
 import { createStateMachine } from "../../src/state/index.js";
 import { v1 } from "../../src/wire/index.js";
 import { limits } from "../../src/wire/limits.js";
@@ -24,8 +26,8 @@ class LoadedCluster {
     );
   }
 
-  static async start(): Promise<LoadedCluster> {
-    const cluster = await TestCluster.of(3, 1, {}, createStateMachine);
+  static async start(config: Partial<ReplicaConfig> = {}): Promise<LoadedCluster> {
+    const cluster = await TestCluster.of(3, 1, config, createStateMachine);
     const leader = await cluster.ready();
     for (const name of ["n1", "n2", "n3"])
       await cluster.world.settled(leader.propose({ registerNode: { node: { name, incarnation: 1 } } }));
@@ -120,6 +122,33 @@ describe("a member that cannot follow the log", () => {
     assert.deepEqual(loaded.revoked, [`n${loaded.ill}`]);
     await loaded.cluster.world.pass(20_000);
     assert.ok((loaded.cluster.leader?.leader().term ?? Infinity) <= loaded.firstTerm + 2);
+  });
+
+  it("loses it behind a slow link although all event loops have stalled before, and keeps it while they do", async () => {
+    const loaded = await LoadedCluster.start();
+    loaded.throttle(10_000);
+    for (let second = 0; second < 8; second++) {
+      for (const { member } of loaded.cluster.running) stalled(member, 300);
+      await loaded.work(1_000);
+    }
+    assert.deepEqual(loaded.revoked, []);
+    await loaded.work(WITHIN_MS);
+    assert.deepEqual(loaded.revoked, [`n${loaded.ill}`]);
+  });
+
+  it("keeps it during its first snapshot, and loses it once that has failed", async () => {
+    const loaded = await LoadedCluster.start({ compactEntries: 4, compactKeepEntries: 1 });
+    const { network, world } = loaded.cluster;
+    const STALL_MS = 10_000;
+    const sendSnapshot = () => new Promise((done) => world.scheduler.after(STALL_MS, () => done(false)));
+    Object.assign(network, { sendSnapshot });
+    network.cut(loaded.cluster.leader?.raftId ?? 0, loaded.ill);
+    await loaded.work(800);
+    network.heal();
+    await loaded.work(STALL_MS - 1_000);
+    assert.deepEqual(loaded.revoked, []);
+    await loaded.work(1_000 + WITHIN_MS);
+    assert.deepEqual(loaded.revoked, [`n${loaded.ill}`]);
   });
 
   it("keeps it while its delay does not grow", async () => {
