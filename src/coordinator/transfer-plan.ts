@@ -16,7 +16,7 @@ import { quoted } from "../wire/shell.js";
 
 /** Moves of the past from which the freeze of the next one is expected. */
 const HISTORY_MAX = 100;
-/** In a forced transfer, every owner has this long to release a frozen session before its lease is revoked. */
+/** In a forced transfer, an owner has at least this long to release a session, and may lag by so much. */
 export const FORCED_RELEASE_MS = 1_000;
 /**
  * An owner that is draining has this long from the beginning of a forced transfer. The rest of the promised 5 s is for a

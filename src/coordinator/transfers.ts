@@ -309,14 +309,15 @@ export class Transfers {
   }
 
   /**
-   * An owner that follows the log has seen the freeze, and waits only for its calls in flight or for the commit of its release.
-   * The time is the cluster's, so a new leader does not grant it again.
+   * Whether a forced transfer stops waiting for an owner. One that follows the log has seen the freeze, and waits only for its
+   * calls in flight or for the commit of its release. The time is the cluster's, so a new leader does not grant it again.
    */
-  #mayStillDrain(operation: v1.IOperationRecord, owner: string): boolean {
-    if (this.#replica.clusterTimeMs() - (operation.begunMs ?? 0) >= FORCED_DRAIN_MS) return false;
-    return !this.#replica
+  #isOverdue(operation: v1.IOperationRecord, owner: string, askedForMs: number): boolean {
+    const runsForMs = this.#replica.clusterTimeMs() - (operation.begunMs ?? 0);
+    if (runsForMs >= FORCED_DRAIN_MS && askedForMs >= FORCED_RELEASE_MS) return true;
+    return this.#replica
       .health()
-      .lags.some(({ name, forMs }) => name === owner && forMs > FORCED_RELEASE_MS);
+      .lags.some(({ name, forMs }) => name === owner && Math.min(forMs, runsForMs) > FORCED_RELEASE_MS);
   }
 
   /** What to propose now for an item that is not where it should be; null: wait. */
@@ -359,8 +360,8 @@ export class Transfers {
       supports(state.cluster(), "leaseEpochs")
     ) {
       if (session.frozenBy !== id && !session.takenOver) return { freezeSession: { fence, operationId: id } };
-      if (owner.revokedFor || owner.fencing || nowMs - attempt.askedAtMs < FORCED_RELEASE_MS) return null;
-      if (this.#mayStillDrain(operation, owner.name)) return null;
+      if (owner.revokedFor || owner.fencing) return null;
+      if (!this.#isOverdue(operation, owner.name, nowMs - attempt.askedAtMs)) return null;
       const cause = "it did not release a session for a forced transfer";
       return { revokeNodeLease: { node: owner.name, incarnation: owner.incarnation, cause } };
     }

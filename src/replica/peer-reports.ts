@@ -177,7 +177,7 @@ export function lagsOf(member: Member): Lag[] {
       const falls = fallsBehind(member, peer);
       return {
         name: nameOf(member, id),
-        forMs: Math.max(peer.lagRounds, falls ? peer.delayRounds : 0) * ROUND_MS,
+        forMs: Math.max(peer.lagRounds, isHeard(peer) ? peer.delayRounds : 0) * ROUND_MS,
         fault: faultOf(member, peer) ?? (falls ? "pace" : null),
         faultForMs: Math.max(peer.faultRounds, falls ? peer.behindRounds : 0) * ROUND_MS,
       };

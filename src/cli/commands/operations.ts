@@ -209,7 +209,10 @@ export async function waitForOperation(context: CliContext, id: string): Promise
         const heard = record.items.every(
           (item) => item.state !== "moved" || item.keys > 0 || isMeasured(item),
         );
-        if (heard || Date.now() - endedAt >= MEASURED_WITHIN_MS) return showOperation(context, record);
+        // After a revocation, the wait for the clients would take a forced transfer beyond its 5 s.
+        const hasRevoked = record.revokedOwners.length > 0;
+        if (heard || hasRevoked || Date.now() - endedAt >= MEASURED_WITHIN_MS)
+          return showOperation(context, record);
       } else if (Date.now() >= deadline) {
         throw new HoldfastError(ErrorCode.DEADLINE_EXCEEDED, `operation ${id} is still in progress`, {
           next: `holdfast ops wait ${quoted(id)}, or holdfast ops cancel ${quoted(id)}`,
