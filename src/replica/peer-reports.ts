@@ -115,6 +115,12 @@ function fallsBehind(member: Member, peer: PeerHealth): boolean {
   );
 }
 
+/** Every member reports this, since a node with a bad link may not hear the leader, or the leader may be new. */
+function staysBehind(member: Member, id: RaftId, peer: PeerHealth): boolean {
+  const mayLag = !isHeard(peer) || peer.delayRounds >= GROWTH_ROUNDS;
+  return mayLag && !!member.machine.node(nameOf(member, id))?.revokedFor;
+}
+
 function hasStalled({ clock, fitness }: Member): boolean {
   return clock.monotonicMs() - fitness.lastStallMs < CALM_MS;
 }
@@ -129,7 +135,9 @@ export function ownReport(member: Member): v1.IPeerReport {
   return {
     hears: peers.filter(([, peer]) => isHeard(peer)).map(([id]) => id),
     links: peers.filter(([, peer]) => isLinked(member, peer)).length,
-    behind: peers.filter(([, peer]) => fallsBehind(member, peer)).map(([id]) => id),
+    behind: peers
+      .filter(([id, peer]) => fallsBehind(member, peer) || staysBehind(member, id, peer))
+      .map(([id]) => id),
     applied: member.position.index,
     stalls: hasStalled(member),
     diskLow: member.deps.diskLow(),
@@ -184,9 +192,15 @@ export function lagsOf(member: Member): Lag[] {
     });
 }
 
-/** Only the leader can tell, since the entries that this member lacks say nothing of their age. */
-export function isBehind(member: Member): boolean {
-  return heardReports(member).some(({ behind }) => behind?.includes(member.raftId));
+/**
+ * Only others can tell, since the entries that this member lacks say nothing of their age. A slow link delays reports, so the
+ * latest is the one that has come furthest in the log.
+ */
+export function isBehind({ reports, raftId }: Member): boolean {
+  const [latest] = [...reports.peers.values()].sort(
+    (a, b) => (b.report.applied ?? 0) - (a.report.applied ?? 0) || a.silentRounds - b.silentRounds,
+  );
+  return latest?.report.behind?.includes(raftId) ?? false;
 }
 
 /** A member learns of a commit only with its entry, so its own commit index does not show how far behind it is. */

@@ -136,6 +136,39 @@ describe("a member that cannot follow the log", () => {
     assert.deepEqual(loaded.revoked, [`n${loaded.ill}`]);
   });
 
+  for (const fault of ["a slow link", "a wrong MTU"])
+    it(`knows that it is behind for as long as ${fault} lasts, also under a new leader`, async () => {
+      const loaded = await LoadedCluster.start();
+      const { cluster } = loaded;
+      if (fault === "a slow link") loaded.throttle(10_000);
+      else loaded.dropLargeFrames();
+      await loaded.work(WITHIN_MS);
+      const ill = cluster.replica(loaded.ill);
+      await cluster.world.pass(1_000);
+      const other = cluster.running.find((each) => each !== ill && each !== cluster.leader);
+      void cluster.leader?.transferLeadership(other?.raftId ?? 0);
+      for (let ms = 0; ms < 10_000; ms += STEP_MS) {
+        void cluster.leader?.propose({ storeKey: { key: "load", state: Buffer.alloc(ENTRY_BYTES) } });
+        await cluster.world.pass(STEP_MS);
+        assert.ok(ill.health().isBehind, `after ${ms} ms`);
+      }
+      loaded.throttle(Infinity);
+      await cluster.world.pass(60_000);
+      assert.ok(!ill.health().isBehind);
+    });
+
+  it("knows that it is behind if its lease was revoked while no member heard it", async () => {
+    const loaded = await LoadedCluster.start();
+    const { cluster, ill } = loaded;
+    cluster.network.copies = (from) => (from === ill ? 0 : 1);
+    await loaded.work(WITHIN_MS);
+    await cluster.world.pass(1_000);
+    assert.deepEqual([loaded.revoked, cluster.replica(ill).health().isBehind], [[`n${ill}`], true]);
+    loaded.throttle(Infinity);
+    await cluster.world.pass(2_000);
+    assert.ok(!cluster.replica(ill).health().isBehind);
+  });
+
   it("keeps it during its first snapshot, and loses it once that has failed", async () => {
     const loaded = await LoadedCluster.start({ compactEntries: 4, compactKeepEntries: 1 });
     const { network, world } = loaded.cluster;
