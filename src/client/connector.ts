@@ -62,6 +62,8 @@ export class Connector {
   #prepared: Prepared | null = null;
   /** Rounds since the last success: each waits longer for silent nodes than the one before. */
   #rounds = 0;
+  /** See `ResumeSessionRequest.round`. */
+  #resumeRounds = 0;
 
   constructor(network: ClientNetwork, runtime: Runtime, settings: ClientSettings, endpoints: Endpoints) {
     this.#network = network;
@@ -100,7 +102,10 @@ export class Connector {
    */
   async resume(step: ResumeStep, signal: AbortSignal): Promise<Attached> {
     const { context, reconnects, silentUs, lostOwner } = step;
-    const first = () => ({ attach: { resume: { context, silentUs: silentUs(), lostOwner }, reconnects } });
+    const round = ++this.#resumeRounds;
+    const first = () => ({
+      attach: { resume: { context, silentUs: silentUs(), lostOwner, round }, reconnects },
+    });
     const greeted = await this.#fastest(this.#endpoints.order(), first, signal);
     this.#rounds = 0;
     return attached(greeted);

@@ -46,6 +46,8 @@ export class Channel implements SessionChannel {
   private readonly calls = new BusyMap<number, Call>();
   /** The session's connection when this channel was attached. */
   private connection = 0;
+  /** What this node had applied before the client could send its next open. */
+  private revision: number;
   private closed = false;
 
   constructor(
@@ -53,7 +55,9 @@ export class Channel implements SessionChannel {
     private readonly peer: PeerInfo,
     readonly notify: (response: v1.IFileResponse) => void,
     private readonly onClosed: (channel: Channel) => void,
-  ) {}
+  ) {
+    this.revision = core.revision;
+  }
 
   get session(): v1.ISessionRecord | null {
     return this.owned?.record ?? null;
@@ -258,7 +262,10 @@ export class Channel implements SessionChannel {
       this.taken = { session, connection: session.record.connection ?? 0 };
     };
     if (request.open) {
-      const session = await openSession(core, peer, request.open);
+      const session = await openSession(core, peer, request.open, this.revision).finally(() => {
+        // A client that asks again after a rejection has not given this stream up.
+        this.revision = core.revision;
+      });
       onConnected(session);
       if (session.record.movedBy)
         core.pauses.clientBack(session.record, core.options.runtime.clock.monotonicMs(), 0);
@@ -267,7 +274,7 @@ export class Channel implements SessionChannel {
       return { session, reconnected: none };
     }
     if (request.resume) {
-      const { context, silentUs, lostOwner, connectedBy } = request.resume;
+      const { context, silentUs, lostOwner, connectedBy, round } = request.resume;
       const handles = request.reconnects ?? [];
       return resumeSession(core, peer, {
         context: context ?? {},
@@ -275,6 +282,7 @@ export class Channel implements SessionChannel {
         silentUs: silentUs ?? 0,
         lostOwner: lostOwner ?? false,
         connectedBy,
+        round: round ?? 0,
         onConnected,
       });
     }

@@ -165,6 +165,8 @@ const FEATURES = {
   fileTokens: 13,
   /** NFS delegations are for reading, and belong to a file. Their holder's open for writing recalls them, and a recall is timed. */
   nfsRecalls: 13,
+  /** A resume that its client has given up is rejected, and a late open has an error code of its own. */
+  lateAttaches: 13,
   /** A put gives a restored file its owner, mode and times. */
   restoringPuts: 13,
   /** A forced operation records the owners whose leases were revoked, and what they had. */

@@ -159,6 +159,33 @@ describe("POSIX sessions (semantics.md P1 to P3)", () => {
       assert.equal(sessionOf(client), undefined, "a reboot still ends it");
     });
 
+    it("outlives an open that its client has given up, and that arrives late", async () => {
+      const givenUp = new PosixClient(7);
+      givenUp.dial(n2);
+      const client = await new PosixClient(7).open(n2);
+      const open = { clientGuid: givenUp.guid, protocolVersion: 1, posix: true };
+      await givenUp.refused(ErrorCode.NOT_READY, { attach: { open } });
+      assert.equal(sessionOf(client)?.connected, true);
+      await givenUp.must({ attach: { open } });
+      assert.equal(sessionOf(client), undefined, "a client that asks again has rebooted");
+    });
+
+    for (const [late, at] of [
+      [1, "n2"],
+      [1, "n3"],
+      [2, "n3"],
+    ] as const)
+      it(`stays on the connection of round 2 at n2 when a resume of round ${late} arrives at ${at}`, async () => {
+        const context = { sessionId: a.info.sessionId ?? 0, protocolVersion: 1 };
+        a.dial(n2);
+        await a.must({ attach: { resume: { context, round: 2 } } });
+        const open = await a.openFile("f");
+        const givenUp = new PosixClient(1);
+        givenUp.dial(at === "n2" ? n2 : n3);
+        await givenUp.refused(ErrorCode.NOT_READY, { attach: { resume: { context, round: late } } });
+        assert.equal(await a.read(open), "");
+      });
+
     it("while absent holds nobody off, and keeps locks and share mode as long as the session lives", async () => {
       const open = await a.openFile("f", { timeoutMs: 1_000, shareMode: { read: true, write: true } });
       await a.must(lockOf(open, "p", 0, 1));

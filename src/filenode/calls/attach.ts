@@ -21,11 +21,12 @@ export function checkGuid(guid: Uint8Array | null | undefined, what: string): Ui
   );
 }
 
-/** Opens a new session that this node owns. */
+/** Opens a new session that this node owns. `channelRevision` was committed before the client sent the request. */
 export async function openSession(
   core: NodeCore,
   peer: PeerInfo,
   request: v1.IOpenSessionRequest,
+  channelRevision: number,
 ): Promise<OwnedSession> {
   checkVersion(request.protocolVersion);
   checkTakesSessions(core);
@@ -36,6 +37,7 @@ export async function openSession(
   if (posix) needFeature(core, "posix", "POSIX sessions");
   const resumeToken = core.options.runtime.random.bytes(limits.guidBytes);
   const login = peer.login?.(resumeToken) ?? "";
+  const connectedBy = position(request.connectedBy ?? channelRevision, "connected_by");
   const result = await replacing(core, {
     clientGuid: checkGuid(request.clientGuid, "client guid"),
     principal: peer.principal,
@@ -53,10 +55,15 @@ export async function openSession(
     ...(request.oneAddress && core.has("oneAddressSessions") ? { oneAddress: true } : {}),
     ...(posix ? { posix: true } : {}),
     ...(peer.oneLock ? { oneLock: true } : {}),
-    ...(posix && core.has("lateSessionOpens") ? { connectedBy: core.revision } : {}),
+    ...(posix && core.has("lateSessionOpens") ? { connectedBy } : {}),
     ...(request.sessionId ? { sessionId: position(request.sessionId, "session id") } : {}),
     ...(login !== "" && core.has("sessionLogins") ? { login } : {}),
     resumeToken,
+  }).catch((thrown: unknown) => {
+    const { code, message, extras } = HoldfastError.from(thrown);
+    // Only this node's own revision was too old, if the client still waits.
+    const mayAskAgain = code === ErrorCode.PRECONDITION_FAILED && typeof request.connectedBy !== "number";
+    throw mayAskAgain ? new HoldfastError(ErrorCode.NOT_READY, message, extras) : thrown;
   });
   const session = connectedSession(core, result.session?.id ?? 0, result.session?.connection ?? 0);
   session.login = login;

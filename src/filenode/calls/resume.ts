@@ -2,6 +2,7 @@ import { within } from "../../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { checkVersion } from "../../wire/file-protocol.js";
 import { v1 } from "../../wire/index.js";
+import { isLateResume } from "../../wire/late-resume.js";
 import { limits } from "../../wire/limits.js";
 import type { PeerInfo } from "../api.js";
 import type { NodeCore } from "../core.js";
@@ -11,7 +12,7 @@ import { connectedSession, loadSession } from "../sessions/load-session.js";
 import { arrival } from "../sessions/moves.js";
 import type { OpenHandle, OwnedSession } from "../sessions/sessions.js";
 import { checkGuid, checkTakesSessions, isClientOf, onceReleased } from "./attach.js";
-import { needFeature } from "./call.js";
+import { needFeature, position } from "./call.js";
 import { reconnectCommand, reconnected } from "./reconnect.js";
 
 /** A resumed session, and the results for the handles that were requested with it, in order. */
@@ -31,6 +32,8 @@ export interface Resumption {
   readonly lostOwner: boolean;
   /** See ResumeSessionRequest. */
   readonly connectedBy?: number | null | undefined;
+  /** See ResumeSessionRequest. */
+  readonly round: number;
   /** Called as soon as the connect is committed, whatever follows. */
   readonly onConnected: (session: OwnedSession) => void;
 }
@@ -45,7 +48,7 @@ export interface Resumption {
 export async function resumeSession(
   core: NodeCore,
   peer: PeerInfo,
-  { context, handles, silentUs, lostOwner, connectedBy, onConnected }: Resumption,
+  { context, handles, silentUs, lostOwner, connectedBy, round, onConnected }: Resumption,
 ): Promise<Resumed> {
   checkVersion(context.protocolVersion);
   checkTakesSessions(core);
@@ -58,7 +61,9 @@ export async function resumeSession(
     core.sessions.get(id) ??
     (byId || peer.oneLock ? undefined : await arrival(core, id, lostOwner || silentUs > 0));
   // A caller that only knows the number of a session is rejected by the state, and its client notices nothing of it.
-  if (known !== undefined && (known.channels.size === 0 || isClientOf(known.record, peer, context))) {
+  // So is a late resume.
+  const isCurrent = known !== undefined && !isLateResume(known.record, round, core.node);
+  if (isCurrent && (known.channels.size === 0 || isClientOf(known.record, peer, context))) {
     known.channels.clear();
     await inTime(core, known.running.drained(), "older calls of the session still run");
     await inTime(core, known.ready, "what the old owner left is still being resolved");
@@ -67,6 +72,7 @@ export async function resumeSession(
     sessionId: id,
     ...(byId ? { byId } : { clientGuid: checkGuid(context.clientGuid, "client guid") }),
     ...(typeof connectedBy === "number" && core.has("posix") ? { connectedBy } : {}),
+    ...(round > 0 && core.has("lateAttaches") ? { round: position(round, "round") } : {}),
     ...(peer.oneLock ? { oneLock: true } : {}),
     principal: peer.principal,
     resumeToken: context.resumeToken ?? null,

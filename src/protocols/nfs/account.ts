@@ -51,7 +51,8 @@ export class Account {
     return this.channel.session?.clientRecord ?? new Uint8Array(0);
   }
 
-  async open({ guid, name }: Host): Promise<void> {
+  /** Ends the session of the host's former boot, unless that has connected after `connectedBy`: then it is the later boot. */
+  async open({ guid, name }: Host, connectedBy: number): Promise<void> {
     const open: v1.IOpenSessionRequest = {
       clientGuid: guid,
       clientName: name,
@@ -60,18 +61,27 @@ export class Account {
       protocolVersion: 1,
       oneAddress: true,
       posix: true,
+      connectedBy,
     };
-    await this.call({ attach: { open } });
+    await this.attach({ open });
   }
 
   /** Brings the session to this node, unless its client has connected anywhere after `connectedBy`. False: there is none. */
   async resume(connectedBy: number): Promise<boolean> {
     const context = { sessionId: this.sessionId, protocolVersion: 1 };
     try {
-      await this.call({ attach: { resume: { context, connectedBy } } });
+      await this.attach({ resume: { context, connectedBy } });
       return true;
     } catch (thrown) {
       if (hasCode(thrown, ErrorCode.UNKNOWN_SESSION)) return false;
+      throw thrown;
+    }
+  }
+
+  private async attach(attach: v1.IAttachRequest): Promise<void> {
+    try {
+      await this.call({ attach });
+    } catch (thrown) {
       throw hasCode(thrown, ErrorCode.PRECONDITION_FAILED)
         ? new Unanswered("the client has gone on elsewhere")
         : thrown;

@@ -32,6 +32,8 @@ export class NfsClient {
   readonly opened: RecentFiles;
   private readonly lockWaiters: LockWaiters;
   private isClosing = false;
+  /** The host was still in this boot when that revision was committed. */
+  private aliveAt: number;
   private sessions: SessionTable;
   private recorded: Promise<void> = Promise.resolve();
   private readonly accounts = new Map<string, Promise<Account>>();
@@ -47,6 +49,7 @@ export class NfsClient {
     private readonly onDropped: () => void,
   ) {
     this.address = first.address;
+    this.aliveAt = first.revision;
     this.directories = new ShownDirectories(parts);
     this.sessions = new SessionTable(clientId, 0);
     this.recalls = new Recalls(parts, this, this.attached, contended);
@@ -76,8 +79,9 @@ export class NfsClient {
   }
 
   /** Opens its sessions, which ends those of the host's former boot. */
-  async open(host: Host, principals: readonly string[]): Promise<void> {
+  async open(host: Host, principals: readonly string[], aliveAt: number): Promise<void> {
     this.host = host;
+    this.aliveAt = aliveAt;
     for (const principal of principals) await this.account(principal);
     this.parts.runtime.log.info({ address: this.address, client: host.name }, "NFS client connected");
   }
@@ -229,7 +233,7 @@ export class NfsClient {
   private async openAccount(principal: string): Promise<Account> {
     const account = this.newAccount(principal);
     try {
-      await account.open(this.host as Host);
+      await account.open(this.host as Host, this.aliveAt);
       // Each account has a copy of the record.
       if (this.hasSession) this.sessions.isChanged = true;
       return account;

@@ -10,7 +10,9 @@ import { NfsError } from "./wire/status.js";
 /** What an EXCHANGE_ID leaves until its CREATE_SESSION. */
 interface Proposal {
   readonly host: Host;
-  readonly address: string;
+  readonly connection: Connection;
+  /** Committed before the response to the EXCHANGE_ID was sent. */
+  readonly revision: number;
   readonly untilMs: number;
 }
 
@@ -37,13 +39,19 @@ export class Clients {
     const nowMs = this.parts.runtime.clock.monotonicMs();
     const own: string[] = [];
     for (const [key, other] of this.unconfirmed) {
-      const isOwn = other.address === address;
+      const isOwn = other.connection.address === address;
       if (other.untilMs < nowMs || (isOwn && sameBytes(other.host.guid, host.guid)))
         this.unconfirmed.delete(key);
       else if (isOwn) own.push(key);
     }
     if (own.length >= limits.nfsClientsPerAddressMax) this.unconfirmed.delete(own[0] as string);
-    this.unconfirmed.set(keyOf(connection, clientId), { host, address, untilMs: nowMs + limits.nfsLeaseMs });
+    const proposal = {
+      host,
+      connection,
+      revision: this.parts.revision(),
+      untilMs: nowMs + limits.nfsLeaseMs,
+    };
+    this.unconfirmed.set(keyOf(connection, clientId), proposal);
   }
 
   /** False: there is no such proposal. */
@@ -79,7 +87,9 @@ export class Clients {
       if (!isProposed) return false;
       this.checkLimits(connection);
       for (const former of this.ofHost(proposal.host.guid)) former.unbind(connection);
-      await client.open(proposal.host, principals());
+      // An EXCHANGE_ID on another connection may itself have come late.
+      const aliveAt = proposal.connection === connection ? proposal.revision : connection.revision;
+      await client.open(proposal.host, principals(), aliveAt);
       this.unconfirmed.delete(key);
       return true;
     });

@@ -2,6 +2,7 @@ import type { Decoded } from "../../wire/decoded.js";
 import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
+import { isLateResume } from "../../wire/late-resume.js";
 import { EventKind } from "../events.js";
 import { idOf } from "../ids.js";
 import { endSession } from "../steps/closing.js";
@@ -68,9 +69,11 @@ export function openSession(tx: Tx, command: Decoded<v1.IOpenSession>): v1.IComm
   const replaced = lineage(tx, command);
   const rebooted = beforeReboot(tx, command);
   if (isLate(tx, command, rebooted))
-    return fail(ErrorCode.NOT_READY, "the client has connected since this request came", {
-      retryAfterMs: 20,
-    });
+    return fail(
+      tx.has("lateAttaches") ? ErrorCode.PRECONDITION_FAILED : ErrorCode.NOT_READY,
+      "the client has connected since this request came",
+      { retryAfterMs: 20 },
+    );
   const ending =
     endFirst(tx, rebooted, null) ??
     (command.previousEndsFirst ? endFirst(tx, replaced, command.previousSessionId) : null);
@@ -252,6 +255,8 @@ export function connectSession(tx: Tx, command: Decoded<v1.IConnectSession>): v1
   if (r.posix && r.connectedRevision > (command.connectedBy ?? Infinity))
     return fail(ErrorCode.PRECONDITION_FAILED, `the client of session ${r.id} has connected again since`);
   const node = command.node;
+  if (tx.has("lateAttaches") && isLateResume(r, command.round, node))
+    return fail(ErrorCode.NOT_READY, `the client of session ${r.id} has resumed it since`);
   const incarnation = command.nodeIncarnation;
   const rejected = checkNode(tx, node, incarnation);
   if (rejected !== null) return failed(rejected);
@@ -319,6 +324,7 @@ function connect(tx: Tx, session: SessionRow, command: Decoded<v1.IConnectSessio
   closeFragile(tx, session, BULK_CLOSES.disconnected);
   r.connected = true;
   r.connection++;
+  if (tx.has("lateAttaches") && command.round > 0) r.resumeRound = command.round;
   r.deadlineMs = 0;
   r.channelSequence = command.channelSequence & 0xffff;
   r.singleCalls = tx.has("unarySessions") && command.singleCalls === true;

@@ -2,8 +2,9 @@ import assert from "node:assert/strict";
 import { AcceptFloor } from "../../../src/protocols/nfs/accept-floor.js";
 import { requestIdOf, SESSION_NUMBER_MAX } from "../../../src/protocols/nfs/ids.js";
 import { limits } from "../../../src/wire/limits.js";
+import { NfsTalker, recordOf } from "./client.js";
 import * as ops from "./operations.js";
-import { useNfs } from "./world.js";
+import { HOST, useNfs } from "./world.js";
 
 describe("NFS clients and sessions", () => {
   const at = useNfs();
@@ -94,6 +95,18 @@ describe("NFS clients and sessions", () => {
     await b.on(theirs.fh, ops.unlock(held));
     const [first, second] = await both;
     assert.deepEqual([first.status, first.results], ["OK", second.results]);
+  });
+
+  it("a CREATE_SESSION that arrives after its host has rebooted leaves the new boot alone", async () => {
+    const { world } = at;
+    const wire = world.connect(HOST, "n2");
+    const [{ clientId, sequenceId }] = await new NfsTalker(async () => wire).alone(ops.exchangeId("late", 1));
+    const rebooted = await world.talker("late", HOST, 2).mount();
+    const file = await rebooted.create("locked");
+    await rebooted.on(file.fh, ops.lock(file.stateid));
+    assert.equal(await wire.call(recordOf([ops.createSession(clientId, sequenceId)])), null);
+    assert.equal(await rebooted.statusOn(file.fh, ops.read(file.stateid)), "OK");
+    assert.equal(await at.a.statusOn(file.fh, ops.lockt()), "DENIED");
   });
 
   it("a reboot ends the state of the host's former boot, but not that of its namesake elsewhere", async () => {
