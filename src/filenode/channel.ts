@@ -234,6 +234,7 @@ export class Channel implements SessionChannel {
     }
     if (!request.bind) {
       session.channels.clear();
+      session.attempts.clear();
       this.limitSilence(session, 0);
     }
     this.owned = session;

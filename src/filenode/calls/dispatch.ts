@@ -4,6 +4,7 @@ import type { NodeCore } from "../core.js";
 import { closeDirectories } from "../resolve.js";
 import { dropSession } from "../sessions/load-session.js";
 import { rejectWhileFrozen } from "../sessions/release.js";
+import { asAttempt } from "./attempts.js";
 import { callForAttributes } from "./attribute-handle.js";
 import { apart, type Call, rejectWhileEnding, type Reply } from "./call.js";
 import { checkTime, setInfoCall, statCall } from "./info.js";
@@ -39,7 +40,8 @@ export async function dispatch(core: NodeCore, call: Call, request: v1.IFileRequ
   call.counted.push(call.session.running);
   core.nfsRecalls.began(call);
   try {
-    return await (call.session.record.posix ? runPosix : run)(core, call, authorize(core, call, request));
+    const allowed = authorize(core, call, request);
+    return await asAttempt(call, () => (call.session.record.posix ? runPosix : run)(core, call, allowed));
   } finally {
     core.nfsRecalls.ended(call);
     closeDirectories(call);

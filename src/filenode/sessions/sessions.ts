@@ -2,6 +2,7 @@ import type { Identity } from "../../auth/identity.js";
 import { Signal } from "../../runtime/signal.js";
 import { BoundedMap } from "../../runtime/bounded-map.js";
 import { filenodeLimits } from "../options.js";
+import type { HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { FileChannel, PeerInfo } from "../api.js";
 import type { Vfs, VfsFile, VfsStat } from "../../vfs/api.js";
@@ -132,6 +133,8 @@ export class OwnedSession {
   /** Channels that serve it (semantics.md H 26), oldest first. Empty: its client is disconnected. */
   readonly channels = new Set<SessionChannel>();
   readonly running = new Running();
+  /** By slot. */
+  readonly attempts = new Map<number, SlotAttempts>();
   /** Requests in flight by which its client ends it: no new call begins. */
   ending = 0;
   /** Operation that is about to move the session away; empty: none. New calls are rejected meanwhile. */
@@ -198,4 +201,14 @@ export class OwnedSession {
       ...(this.generation > 0 && { generation: this.generation }),
     };
   }
+}
+
+/** The attempts in one slot of a session, since its client last connected (`calls/attempts.ts`). */
+export interface SlotAttempts {
+  /** The highest so far. */
+  sequence: number;
+  begun: number;
+  running: number;
+  /** The latest call that was rejected for good. */
+  rejected: { readonly sequence: number; readonly error: HoldfastError } | null;
 }

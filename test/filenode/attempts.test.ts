@@ -1,0 +1,74 @@
+import assert from "node:assert/strict";
+import { ErrorCode } from "../../src/wire/errors.js";
+import { quiet, TestClient, type TestNode, World } from "./world.js";
+
+const at = { share: "demo", path: "job" };
+
+describe("copies of one request (semantics.md B8)", () => {
+  let world: World;
+  let node: TestNode;
+  let client: TestClient;
+  /** The next stat of the file waits for it. */
+  let held: Promise<void> | null;
+
+  beforeEach(async () => {
+    held = null;
+    world = new World();
+    world.init();
+    node = await world.start("n1", {
+      faults: (operation, path, phase) => {
+        if (operation !== "stat" || path !== at.path || phase !== "before" || held === null) return undefined;
+        const waited = held;
+        held = null;
+        return waited;
+      },
+    });
+    client = await TestClient.make(1).open(node);
+  });
+
+  const createJob = async () => (await node.vfs.create(at.path)).close();
+
+  it("get the stored response without the replay flag", async () => {
+    for (const call of [{ makeDirectory: at }, { remove: { ...at, directory: true } }]) {
+      const request = client.requestId();
+      await client.must(call, { request });
+      await client.must(call, { request });
+    }
+  });
+
+  it("get it without the flag at the next owner", async () => {
+    const next = await world.start("n2");
+    const request = client.requestId();
+    await client.must({ makeDirectory: at }, { request });
+    world.kill(node);
+    await quiet();
+    assert.equal((await client.resume(next)).error?.message, undefined);
+    await client.must({ makeDirectory: at }, { request });
+  });
+
+  it("have no effect once one of them was rejected, nor after a later call of their slot", async () => {
+    const [first, second] = [
+      { slot: 5, sequence: 1 },
+      { slot: 5, sequence: 2 },
+    ];
+    await client.refused(ErrorCode.OBJECT_NAME_NOT_FOUND, { remove: at }, { request: first, replay: true });
+    await createJob();
+    await client.refused(ErrorCode.OBJECT_NAME_NOT_FOUND, { remove: at }, { request: first });
+    await client.refused(ErrorCode.OBJECT_NAME_COLLISION, { makeDirectory: at }, { request: second });
+    await client.refused(ErrorCode.SEQUENCE_MISORDERED, { remove: at }, { request: first });
+    assert.notEqual(await node.vfs.stat(at.path), null);
+  });
+
+  it("are not rejected while another of them may still succeed", async () => {
+    let release = () => {};
+    held = new Promise((resolve) => (release = resolve));
+    const request = client.requestId();
+    const slow = client.must({ remove: at }, { request });
+    await quiet();
+    await client.refused(ErrorCode.NOT_READY, { remove: at }, { request, replay: true });
+    await createJob();
+    release();
+    await slow;
+    await client.must({ remove: at }, { request, replay: true });
+  });
+});
