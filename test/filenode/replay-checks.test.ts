@@ -111,18 +111,31 @@ describe("a replay of a call by path", () => {
         }
     });
 
-  it("is told that the name is missing, and not its path, if the directory goes while it is checked", async () => {
+  /** The directory "d" goes between its stat and its listing. */
+  async function withVanishingDirectory(client: TestClient): Promise<TestClient> {
     const world = new World();
     world.init();
-    const other = await world.start("n2");
-    let isArmed = false;
-    const faults = (operation: string) => (operation === "list" ? other.vfs.removeDirectory("d") : undefined);
-    await other.vfs.makeDirectory("d");
-    const client = await TestClient.make(1).open(
-      await world.start("n1", { faults: (operation) => (isArmed ? faults(operation) : undefined) }),
-    );
-    isArmed = true;
-    await client.refused(ErrorCode.OBJECT_NAME_NOT_FOUND, { remove: { share, path: "d", directory: true } });
+    const other = await TestClient.make(2).open(await world.start("n2"));
+    for (const path of ["d", "e"]) await other.must({ makeDirectory: { share, path } });
+    const faults = async (operation: string, path: string, phase: string) => {
+      if (operation === "list" && path === "d" && phase === "before")
+        await other.must({ remove: { share, path, directory: true } });
+    };
+    return client.open(await world.start("n1", { faults }));
+  }
+
+  for (const tree of [false, true])
+    it(`is told that the name is missing, and not its path, if the ${tree ? "tree" : "directory"} goes while it is checked`, async () => {
+      const client = await withVanishingDirectory(TestClient.make(1));
+      await client.refused(ErrorCode.OBJECT_NAME_NOT_FOUND, {
+        remove: { share, path: "d", directory: true, tree },
+      });
+    });
+
+  it("renames a directory although its target goes while it is checked", async () => {
+    const client = await withVanishingDirectory(new PosixClient(1));
+    await client.must({ rename: { share, path: "e", targetPath: "d", replace: true } });
+    assert.equal((await client.must({ stat: { share, path: "d" } })).stat?.info?.directory, true);
   });
 
   it("does not run in place of a parked first attempt that is set back meanwhile", async () => {

@@ -240,7 +240,10 @@ async function posixTargetOf(
 ): Promise<string> {
   if (target === null || !replace || fileId === "") return target?.fileId ?? "";
   if (target.fileId === fileId) return (await sameEntry(at.vfs, path, at.path)) ? "" : fileId;
-  await checkMayGo(at, target, directory);
+  await checkMayGo(at, target, directory).catch((error: unknown) => {
+    // The state rejects what was seen of a target that has gone since, and the call begins again.
+    if (HoldfastError.from(error).code !== ErrorCode.OBJECT_NAME_NOT_FOUND) throw error;
+  });
   return target.fileId;
 }
 
@@ -272,12 +275,15 @@ function checkMayGo(
   directory: boolean,
 ): Promise<void> {
   return checkRemovable({ vfs, share, path, permissions }, stat, directory).catch((error: unknown) => {
-    const { code } = HoldfastError.from(error);
-    // Another client has removed the directory since its stat.
-    if (code === ErrorCode.OBJECT_PATH_NOT_FOUND) throw noSuchName(path);
-    if (permissions === null || code !== ErrorCode.DIRECTORY_NOT_EMPTY) throw error;
+    if (permissions === null || HoldfastError.from(error).code !== ErrorCode.DIRECTORY_NOT_EMPTY)
+      throw errorOfListing(path, error);
     throw new HoldfastError(ErrorCode.DIRECTORY_NOT_EMPTY, `${path}: the directory is not empty`);
   });
+}
+
+/** A directory that cannot be found for its listing was removed by another client since its stat. Its parent is not missing. */
+export function errorOfListing(path: string, error: unknown): unknown {
+  return HoldfastError.from(error).code === ErrorCode.OBJECT_PATH_NOT_FOUND ? noSuchName(path) : error;
 }
 
 /** Names listed in the error for a directory that is not empty. */

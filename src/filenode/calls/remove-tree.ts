@@ -11,7 +11,7 @@ import { ensureEffectsDirectory } from "../../vfs/names.js";
 import { removeFromWorkspaces } from "../effects/workspace.js";
 import { checkChangeable, checkDeletable, guardsFiles } from "../../vfs/permissions.js";
 import { type Call, needPosix, type Reply } from "./call.js";
-import { byPath, checkRemovable, DELETES, existing } from "./names.js";
+import { byPath, checkRemovable, DELETES, errorOfListing, existing } from "./names.js";
 import { deniedBelow, eachEntry, isSubtree } from "./walk.js";
 
 /**
@@ -38,7 +38,10 @@ export async function removeTreeCall(core: NodeCore, call: Call, request: v1.IRe
         if (call.trail !== undefined) below.push(inside.slice(path.length + 1));
         if (directory) directories.set(inside, fileId);
       };
-      if (isSubtree(there)) await checkRemovableBelow(core, call, resolved, onEntry);
+      if (isSubtree(there))
+        await checkRemovableBelow(core, call, resolved, onEntry).catch((error: unknown) => {
+          throw errorOfListing(path, error);
+        });
       if (call.trail !== undefined) call.trail.below = below;
     }
     await ensureEffectsDirectory(vfs);
