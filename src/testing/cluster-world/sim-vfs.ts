@@ -13,6 +13,8 @@ export interface ShareTimes {
   hungUntilUs: number;
   /** What each call waits for after that: the mount of its host, which may fail it. */
   readonly mount?: () => Promise<void>;
+  /** The storage punches holes and allocates ranges. */
+  readonly isSparse?: boolean;
 }
 
 /** What one node's kernel does to one file: writes are kept back, while everything else goes through; syncs may fail. */
@@ -84,7 +86,13 @@ export function processVfs(
     const counted = () => act().finally(() => inKernel.changes--);
     return through(counted, operation === "write" ? heldUntil(path) : 0, () => void inKernel.changes--);
   };
+  const sparseOf = (path: string, sparse: NonNullable<VfsFile["sparse"]>): typeof sparse => ({
+    punchHole: (range) => change("write", path, () => sparse.punchHole(range)),
+    allocate: (range) => change("truncate", path, () => sparse.allocate?.(range) ?? Promise.resolve()),
+    dataRanges: (range, limit) => through(() => sparse.dataRanges(range, limit)),
+  });
   const file = (path: string, open: VfsFile): VfsFile => ({
+    ...(times.isSparse && open.sparse && { sparse: sparseOf(path, open.sparse) }),
     read: (offset, length) => through(() => open.read(offset, length)),
     write: (offset, data) => change("write", path, () => open.write(offset, data)),
     truncate: (size) => change("truncate", path, () => open.truncate(size)),

@@ -134,14 +134,27 @@ export class SimPeerNetwork {
     if (!endpoint.process.alive) return;
     for (const [to, frames] of outgoing) {
       const packet = { frames, senderLife: endpoint.life };
-      this.network.send(endpoint.id, to, () => this.deliver(endpoint.id, to, packet));
+      const bytes = frames.reduce((sum, { length }) => sum + length, 0);
+      this.transmit(endpoint.id, to, bytes, () =>
+        this.network.send(endpoint.id, to, () => this.deliver(endpoint.id, to, packet)),
+      );
     }
+  }
+
+  /** A world whose links mind the size of a packet calls `send` later, or never. */
+  protected transmit(_from: number, _to: number, _bytes: number, send: () => void): void {
+    send();
+  }
+
+  /** True while such a link's connection is broken, although small packets pass. */
+  protected isRedialling(_from: number, _to: number): boolean {
+    return false;
   }
 
   private reachable(from: Endpoint, to: number): boolean {
     const target = this.endpoints.get(to);
     if (target === undefined || !target.process.alive) return false;
-    if (this.network.isBlocked(from.id, to)) return false;
+    if (this.network.isBlocked(from.id, to) || this.isRedialling(from.id, to)) return false;
     return this.cutsOneConnection || !this.network.isBlocked(to, from.id);
   }
 

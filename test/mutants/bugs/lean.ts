@@ -17,6 +17,49 @@ export const LEAN_BUGS = {
       ["coordinator/lease-promises.js", "reinstatable: true", "reinstatable: false"],
     ],
   },
+  replayedRemovalOfNothing: {
+    rule: "B6",
+    breaks: "the replay of a removal succeeds although there is nothing to remove",
+    patches: [["filenode/calls/names.js", "(await firstResponseOf(core, call)) === null", "!call.replay"]],
+  },
+  fullMemberLeads: {
+    rule: "succession",
+    breaks: "a leader whose disk is nearly full stays, and all nodes reject opens and locks",
+    patches: [["replica/succession.js", "!report.diskLow && reachesMajority", "reachesMajority"]],
+  },
+  slowLinkKeepsLease: {
+    rule: "node leases",
+    breaks:
+      "a node that falls behind on a slow link keeps its lease, and calls at healthy nodes wait longer and longer",
+    patches: [
+      [
+        "replica/peer-reports.js",
+        "function fallsBehind(member, peer) {",
+        "function fallsBehind(member, peer) { return false;",
+      ],
+    ],
+  },
+  leadershipGoesBackAndForth: {
+    rule: "succession",
+    breaks: "two members hand leadership to each other for as long as large packets do not reach the third",
+    patches: [["replica/succession.js", "reports.movedInTerm !== 0 &&", "false &&"]],
+  },
+  lateOpenEndsSession: {
+    rule: "P1",
+    breaks: "an open that the library has given up closes the POSIX session that it has opened since",
+    patches: [
+      [
+        "filenode/calls/attach.js",
+        "request.connectedBy ?? channelRevision",
+        "request.connectedBy ?? core.revision",
+      ],
+    ],
+  },
+  lateCreateSessionEndsBoot: {
+    rule: "P1",
+    breaks: "the CREATE_SESSION of an NFS host's former boot ends its present one",
+    patches: [["protocols/nfs/client.js", "this.host, this.aliveAt", "this.host, this.parts.revision()"]],
+  },
   remountWithoutEviction: {
     rule: "fences",
     breaks: "a host mounts again while the writes of its crashed mount can still land",

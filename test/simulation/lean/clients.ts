@@ -4,6 +4,7 @@ import { SimClock, SimProcess } from "../../../src/testing/sim/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
 import { DelegatedFile } from "./delegated-file.js";
 import { Counter, Journal, Notice } from "./files.js";
+import { Names } from "./names.js";
 import { NfsFile } from "./nfs-file.js";
 import { NfsMount } from "./nfs-mount.js";
 import { type LeanNode, note } from "./node.js";
@@ -27,7 +28,7 @@ export type FileName = Clients["files"][number]["name"];
 interface Client {
   readonly name: string;
   readonly process: SimProcess;
-  readonly steps: Partial<Record<FileName, Record<string, () => Promise<void>>>>;
+  readonly steps: Partial<Record<FileName, Record<string, () => Promise<unknown>>>>;
   /** The step that it is in. */
   doing?: string | undefined;
 }
@@ -38,6 +39,7 @@ interface Client {
  */
 export class Clients {
   readonly files: readonly [Counter, Journal, Notice];
+  readonly names: Names;
   private readonly all: Client[] = [];
   private readonly sessions = new Map<SimProcess, Session>();
   private readonly journalRoles: (typeof JOURNAL_ROLES)[number];
@@ -49,6 +51,7 @@ export class Clients {
   ) {
     this.journalRoles = onlyAppends ? JOURNAL_ROLES[1] : prng.pick(JOURNAL_ROLES);
     this.files = [new Counter(world, prng), new Journal(world, prng), new Notice(world, prng)];
+    this.names = new Names(world, world.sim.seeds.stream("names"));
   }
 
   async connect(): Promise<void> {
@@ -65,6 +68,16 @@ export class Clients {
       const file = await new NfsFile(new NfsMount(world, process, PLACE, prng)).open(counter.name);
       return { counter: { increment: () => counter.increment(file) } };
     });
+  }
+
+  /** Further clients, which work on the contended names in every burst. */
+  async addNameClients(): Promise<void> {
+    const { names } = this;
+    const inEveryBurst = (step: () => Promise<unknown>) =>
+      Object.fromEntries(this.files.map(({ name }) => [name, { "a call on names": step }]));
+    for (const i of [1, 2, 3])
+      await this.add(`names client ${i}`, (process) => names.addLibrary(process).then(inEveryBurst));
+    await this.add("rebooting NFS host", (process) => names.addNfs(process).then(inEveryBurst));
   }
 
   /** A further NFS client, whose delegation the first library client recalls in every burst. */

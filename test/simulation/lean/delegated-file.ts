@@ -3,6 +3,7 @@ import { Violation } from "../../../src/testing/sim/index.js";
 import { WITH_BACK_CHANNEL } from "../../protocols/nfs/callbacks.js";
 import * as ops from "../../protocols/nfs/operations.js";
 import type { NfsMount } from "./nfs-mount.js";
+import { whenSpace } from "./space.js";
 import type { LeanWorld } from "./world.js";
 
 const NAME = "delegated";
@@ -34,7 +35,7 @@ export class DelegatedFile {
   }
 
   async write(session: Session): Promise<void> {
-    const handle = await session.open(`demo:/${NAME}`);
+    const handle = await whenSpace(this.world, () => session.open(`demo:/${NAME}`));
     await handle.write(0, Buffer.from(`${this.writes + 1}`));
     this.writes += 1;
     if (this.held !== null) throw new Violation("stale cache", "a file was written while it is delegated");

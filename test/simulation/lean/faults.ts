@@ -3,6 +3,10 @@ import { SOUND_KV } from "../../../src/testing/sim/sim-disk.js";
 import type { LeanNode } from "./node.js";
 import type { LeanWorld } from "./world.js";
 
+/** Below the mark at which a simulated disk counts as full, and enough for what has to go on. */
+const LEFT_BYTES = 400 * 1024;
+const REFILL_US = 100_000;
+
 /** Harms `node` for `forUs`. */
 export type Fault = (world: LeanWorld, node: LeanNode, forUs: number, prng: Prng) => void;
 
@@ -34,6 +38,25 @@ export const FAULTS = {
   hungDisk: ({ outages }, node, forUs) => {
     node.disk.hang(true);
     outages.begin("log disk hung", [node], forUs, () => node.disk.hang(false));
+  },
+  slowLinks: ({ outages, peers }, node, forUs, prng) => {
+    peers.rates.set(node.id, prng.pick([5_000, 12_000]));
+    outages.begin("links slow", [node], forUs, () => peers.restoreRate(node.id));
+  },
+  wrongMtu: ({ outages, peers }, node, forUs) => {
+    peers.wrongMtu.add(node.id);
+    outages.begin("large packets dropped", [node], forUs, () => peers.wrongMtu.delete(node.id));
+  },
+  fullDisk: ({ outages, sim }, node, forUs) => {
+    const { space } = node.disk;
+    let isFull = true;
+    const fill = () => {
+      if (!isFull) return space.empty();
+      space.fill(LEFT_BYTES);
+      sim.after(REFILL_US, fill);
+    };
+    fill();
+    outages.begin("log disk nearly full", [node], forUs, () => (isFull = false));
   },
   slowMount: ({ outages, fences }, node, forUs) => {
     fences.delayUs.set(node, 40_000);

@@ -4,6 +4,7 @@ import { Violation } from "../../../src/testing/sim/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import { SECOND_US } from "./outages.js";
+import { whenSpace } from "./space.js";
 import type { LeanWorld } from "./world.js";
 
 const RECORD = 8;
@@ -33,6 +34,10 @@ abstract class SharedFile {
     protected readonly prng: Prng,
   ) {}
 
+  protected whenSpace<T>(call: () => Promise<T>): Promise<T> {
+    return whenSpace(this.world, call);
+  }
+
   protected get stored(): string {
     return textOf(this.world.share.root.names?.get(this.name)?.data ?? new Uint8Array());
   }
@@ -47,15 +52,19 @@ export class Counter extends SharedFile {
   private isLocked = false;
 
   async increment(file: Lockable): Promise<void> {
-    if (file.lock) await file.lock(WHOLE);
+    if (file.lock) await this.whenSpace(async () => file.lock?.(WHOLE));
     else
-      for (let us = 50_000; !(await file.tryLock(WHOLE)); us = Math.min(2 * us, SECOND_US))
+      for (
+        let us = 50_000;
+        !(await this.whenSpace(() => file.tryLock(WHOLE)));
+        us = Math.min(2 * us, SECOND_US)
+      )
         await this.world.pause(us);
     if (this.isLocked) throw new Violation("lock exclusion", "two clients hold the counter's lock");
     this.isLocked = true;
     this.check(textOf(await file.read(0, RECORD)));
     this.reads++;
-    await file.write(0, recordOf(this.writes + 1));
+    await this.whenSpace(() => file.write(0, recordOf(this.writes + 1)));
     this.writes++;
     this.isLocked = false;
     await file.unlock(WHOLE);
@@ -79,9 +88,13 @@ export class Journal extends SharedFile {
   async append(handle: Handle): Promise<void> {
     const value = `a${++this.serial}`;
     // The append is parked behind this change, with the size that it saw before.
-    const touched = this.prng.chance(0.7) && handle.setAttributes({ modifiedMs: this.serial });
+    const touched =
+      this.prng.chance(0.7) && this.whenSpace(() => handle.setAttributes({ modifiedMs: this.serial }));
     const [offset] = await Promise.all([
-      unless(ErrorCode.FILE_LOCK_CONFLICT, handle.append(recordOf(value))),
+      unless(
+        ErrorCode.FILE_LOCK_CONFLICT,
+        this.whenSpace(() => handle.append(recordOf(value))),
+      ),
       touched,
     ]);
     this.acknowledge(value, offset);
@@ -95,7 +108,7 @@ export class Journal extends SharedFile {
   }
 
   async readLocked(handle: Handle): Promise<void> {
-    await handle.lock(WHOLE);
+    await this.whenSpace(() => handle.lock(WHOLE));
     const before = textOf(await handle.read(0, WHOLE.length));
     await this.world.pause(this.prng.exponential(20_000));
     const after = textOf(await handle.read(0, WHOLE.length));
@@ -152,7 +165,7 @@ export class Notice extends SharedFile {
     const lease = { key: this.prng.bytes(16), state: this.prng.pick([1, 3]), version: 2 };
     const handle = await unless(
       ErrorCode.FILE_NOT_AVAILABLE,
-      session.open(`demo:/${this.name}`, { access: "read", lease }),
+      this.whenSpace(() => session.open(`demo:/${this.name}`, { access: "read", lease })),
     );
     if (handle) this.caches.set(session, { handle, text: textOf(await handle.read(0, RECORD)) });
     this.reads++;

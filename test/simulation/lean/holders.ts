@@ -3,6 +3,7 @@ import { SimClock, SimProcess, Violation } from "../../../src/testing/sim/index.
 import type { Prng } from "../../../src/testing/sim/prng.js";
 import { note } from "./node.js";
 import { SECOND_US } from "./outages.js";
+import { whenSpace } from "./space.js";
 import type { LeanWorld } from "./world.js";
 
 /** In the network; each holder has its own. */
@@ -52,11 +53,15 @@ export class Holders {
     const process = new SimProcess(sim, clock, sim.seeds.stream(name));
     const options = { nodes: prng.shuffle(world.addresses), deadlineMs: 300_000, sessionTimeoutMs: 300_000 };
     const network = world.streams.clientNetwork(place, process);
-    const session = await connectOver(network, process.runtime(), { ...options, witness: false });
+    const session = await whenSpace(world, () =>
+      connectOver(network, process.runtime(), { ...options, witness: false }),
+    );
     const timeoutMs = prng.pick(TIMEOUTS_MS);
     for (;;) {
       const deadlineMs = prng.pick([300, 2_000, Infinity]);
-      const lock = await session.lock("leader", { timeoutMs, deadlineMs }).catch(unlessLate);
+      const lock = await whenSpace(world, () => session.lock("leader", { timeoutMs, deadlineMs })).catch(
+        unlessLate,
+      );
       if (lock !== null) await this.hold({ name, lock, isBlocked: false, hasHeard: false }, process, place);
       await world.pause(prng.exponential(SECOND_US / 2));
     }

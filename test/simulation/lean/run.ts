@@ -2,6 +2,7 @@ import type { RunReport } from "../../../src/testing/run-report.js";
 import { Simulation, Violation } from "../../../src/testing/sim/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
 import { failureOf } from "../../../src/testing/cluster-world/run-cluster.js";
+import { CALL_SITUATIONS } from "./calls.js";
 import { Clients } from "./clients.js";
 import { type Fault, FAULTS } from "./faults.js";
 import { KEY_SITUATIONS, KeyService } from "./key-service.js";
@@ -9,6 +10,7 @@ import { hasHolders, Holders } from "./holders.js";
 import { type LeanNode, note } from "./node.js";
 import { forceTransfer, rebalance, replaceMember } from "./operator.js";
 import { SECOND_US } from "./outages.js";
+import { RELIABLE } from "./streams.js";
 import type { UnwillingHolder } from "./unwilling-holder.js";
 import { LeanWorld } from "./world.js";
 
@@ -18,14 +20,27 @@ const AIM_US = 500;
 const BOUND_US = 20 * SECOND_US;
 /** For so long all is well before the faults must have left no trace. */
 const CALM_US = 3 * SECOND_US;
+/** For so long the slow links and the wrong MTU are left to do their harm, before clients have to go on in spite of it. */
+const WATCH_US = 12 * SECOND_US;
+/** One move away from an ill leader, and one that shows that moving does not help. */
+const MOVES_MAX = 2;
+/** Some faults do their harm only when they last, so those are chosen twice as often. */
+const LASTING_FAULTS: readonly Fault[] = [
+  ...Object.values(FAULTS),
+  FAULTS.fullDisk,
+  FAULTS.slowLinks,
+  FAULTS.wrongMtu,
+];
 
 export const LEAN_SITUATIONS = [
+  ...CALL_SITUATIONS,
   "NFS client reconnected",
   "NFS delegation recalled",
   "NFS delegation revoked",
   "SMB client has its handle back",
   "append or write met a lock",
   "cache dropped",
+  "call rejected for a full disk",
   "host mounted again by itself",
   "member replaced",
   "mount of a running node evicted",
@@ -59,6 +74,7 @@ class LeanRun {
     await world.within(BOUND_US, "start", () => this.unwell());
     await this.finish("start", "clients still connect", clients.connect());
     if (this.onlyAppends) return this.oneRound();
+    await this.finish("start", "the clients of the names still connect", clients.addNameClients());
     if (world.sim.seeds.stream("delegations").chance(0.3))
       await this.finish("start", "the holder of a delegation still connects", clients.addDelegation());
     const ofKeys = world.sim.seeds.stream("keys");
@@ -73,14 +89,18 @@ class LeanRun {
     holders?.start();
     const replaced = prng.chance(0.2) ? replaceMember(world, prng) : Promise.resolve();
     world.follow(replaced);
+    world.streams.faults = { delayed: prng.pick([0, 0.01, 0.03]), doubled: prng.pick([0, 0.1, 0.3]) };
     await this.passingFaults(ROUNDS);
+    world.streams.faults = { ...world.streams.faults, delayed: 0 };
     await this.finish("liveness", "a member is still being replaced", replaced);
     await this.lastingFaults();
     if (this.keys) await world.within(BOUND_US, "progress under faults", this.keys.progress());
     world.outages.endAll();
+    world.streams.faults = RELIABLE;
     await this.calm();
     this.keys?.check();
     if (holders) await this.finish("liveness", "no client gets the named lock", holders.progress());
+    clients.names.check();
     await this.stopOne();
     for (const file of clients.files) file.check();
   }
@@ -135,11 +155,14 @@ class LeanRun {
   /** Liveness mode: a majority, the core, is made well. All other faults last, and the clients have to go on all the same. */
   private async lastingFaults(): Promise<void> {
     const { world, clients, prng } = this;
+    const lasting = world.sim.seeds.stream("lasting faults");
     const others = prng.shuffle(this.members);
+    const leads = ({ replica }: LeanNode) => Number(replica === world.leader());
+    if (lasting.chance(0.4)) others.sort((a, b) => leads(a) - leads(b));
     const core = others.splice(0, Math.floor(others.length / 2) + 1);
     note(world.sim, `the core is ${core.map(({ name }) => name).join(", ")}`);
     world.outages.keepOutside(core);
-    for (const node of others) prng.pick<Fault>(Object.values(FAULTS))(world, node, 0, prng);
+    for (const node of others) lasting.pick(LASTING_FAULTS)(world, node, 0, prng);
     if (prng.chance(0.3))
       await this.finish(
         "forced transfer",
@@ -149,11 +172,30 @@ class LeanRun {
     const stepsEnd = () => world.within(BOUND_US, "progress under faults", () => clients.unfinished());
     await stepsEnd();
     await world.within(BOUND_US, "progress under faults", () => this.unwillingHolder?.heldUp() ?? []);
+    if (world.peers.rates.size + world.peers.wrongMtu.size > 0) await this.leadershipSettles();
     for (const { name } of prng.shuffle(clients.files)) {
       await world.pause(prng.below(SECOND_US));
       clients.burst(name, 5_000);
       await stepsEnd();
     }
+  }
+
+  private async leadershipSettles(): Promise<void> {
+    const { world } = this;
+    const leaders: (string | undefined)[] = [];
+    for (
+      const untilUs = world.sim.nowUs + WATCH_US;
+      world.sim.nowUs < untilUs;
+      await world.pause(SECOND_US / 10)
+    ) {
+      const leader = world.nodes.find(({ replica }) => replica === world.leader())?.name;
+      if (leader !== undefined && leader !== leaders.at(-1)) leaders.push(leader);
+    }
+    if (leaders.length > MOVES_MAX + 1)
+      throw new Violation(
+        "leadership settles",
+        `${leaders.join(", ")} have led; faults: ${world.outages.describe()}`,
+      );
   }
 
   /** Waits until every member has served without a break for a while. */
@@ -229,7 +271,7 @@ export async function runLean(
     traceHash: sim.trace.value(),
     acknowledgedWrites: clients.files.reduce((sum, { writes }) => sum + writes, 0),
     answeredReads: clients.files.reduce((sum, { reads }) => sum + reads, 0),
-    linearizable: 0,
+    linearizable: failure === null && !onlyAppends ? 1 : 0,
     gaveUp: 0,
     failure,
   };

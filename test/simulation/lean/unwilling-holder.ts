@@ -4,6 +4,7 @@ import { limits } from "../../../src/wire/limits.js";
 import { STATE_REVOKED, WITH_BACK_CHANNEL } from "../../protocols/nfs/callbacks.js";
 import * as ops from "../../protocols/nfs/operations.js";
 import type { NfsMount } from "./nfs-mount.js";
+import { whenSpace } from "./space.js";
 import type { LeanWorld } from "./world.js";
 
 const NAME = "unreturned";
@@ -40,7 +41,7 @@ export class UnwillingHolder {
   private async write(session: Session): Promise<void> {
     const { sim } = this.world;
     const beganUs = sim.nowUs;
-    const handle = await session.open(`demo:/${NAME}`);
+    const handle = await whenSpace(this.world, () => session.open(`demo:/${NAME}`));
     // The clocks of the nodes run at their own rates.
     if (sim.nowUs - beganUs < 0.9 * limits.nfsRecallMs * 1000)
       throw new Violation("stale cache", "a delegation was revoked before its time");

@@ -5,14 +5,16 @@ import {
   type ClusterNode,
   type ClusterParts,
 } from "../../../src/testing/cluster-world/cluster-node.js";
-import { SimStreams } from "../../../src/testing/cluster-world/stream-network.js";
 import { Companions } from "../../../src/testing/cluster-world/watchdogs.js";
 import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
-import { SimNetwork, SimPeerNetwork, type Simulation, Violation } from "../../../src/testing/sim/index.js";
+import { SimNetwork, type Simulation, Violation } from "../../../src/testing/sim/index.js";
 import type { v1 } from "../../../src/wire/index.js";
+import { changeOf, situationOf } from "./calls.js";
+import { LeanLinks } from "./links.js";
 import { LeanNode } from "./node.js";
 import { Mounts } from "./mounts.js";
 import { Outages, SECOND_US } from "./outages.js";
+import { LeanStreams } from "./streams.js";
 
 const POLL_US = 50_000;
 
@@ -25,8 +27,8 @@ export class LeanWorld implements ClusterParts {
   readonly settings;
   readonly network: SimNetwork<() => void>;
   readonly cutsOneConnection: boolean;
-  readonly peers: SimPeerNetwork;
-  readonly streams: SimStreams;
+  readonly peers: LeanLinks;
+  readonly streams: LeanStreams;
   readonly share: MemoryShare;
   readonly shareTimes;
   readonly members: readonly v1.IMemberRecord[];
@@ -51,14 +53,18 @@ export class LeanWorld implements ClusterParts {
     this.settings = settings;
     this.cutsOneConnection = settings.cutsOneConnection;
     this.network = new SimNetwork(sim, seeds.stream("network"), (_from, _to, run) => run());
-    this.peers = new SimPeerNetwork(sim, this.network, true);
-    this.streams = new SimStreams(sim, this.network, seeds.stream("streams"));
+    this.peers = new LeanLinks(this);
+    this.streams = new LeanStreams(sim, this.network, seeds.stream("requests"));
     this.streams.observer = {
-      answered: (...response) => this.guard(() => this.checks.answered(...response)),
+      answered: (node, session, startUs, request, response, wasParked) => {
+        const call = changeOf(request);
+        if (call && !response.error) sim.tally.situation(situationOf(call));
+        this.guard(() => this.checks.answered(node, session, startUs, request, response, wasParked));
+      },
       noticed: (...notice) => this.guard(() => this.checks.noticed(...notice)),
     };
     this.share = new MemoryShare(() => Math.floor(sim.nowUs / 1000));
-    this.shareTimes = { meanUs: settings.shareMeanUs, hungUntilUs: 0 };
+    this.shareTimes = { meanUs: settings.shareMeanUs, hungUntilUs: 0, isSparse: true };
     this.replica = {
       shares: [{ name: "demo", continuouslyAvailable: true, scaleOut: settings.scaleOut }],
       ...(settings.compactsOften && { compactEntries: 40, compactKeepEntries: 10 }),
