@@ -56,11 +56,12 @@ async function attempt(
     return await run();
   } catch (error) {
     if (!(error instanceof HoldfastError) || !CHANGEABLE.has(error.code)) throw error;
-    if (!beganAlone || slot.begun !== begun)
-      throw new HoldfastError(ErrorCode.NOT_READY, "another attempt of the call was in flight", {
+    if (slot.running > 1)
+      throw new HoldfastError(ErrorCode.NOT_READY, "another attempt of the call is in flight", {
         retryAfterMs: 20,
       });
-    if (call.replay || !mayBeRepeat) {
+    const ranAlone = beganAlone && slot.begun === begun;
+    if (ranAlone && (call.replay || !mayBeRepeat)) {
       // A client may repeat the call under its id once the disk has space again.
       if (error.code !== ErrorCode.DISK_FULL) slot.rejected = { sequence, error };
       throw error;
@@ -68,7 +69,7 @@ async function attempt(
   } finally {
     slot.running--;
   }
-  // A repeat without the replay flag may have met its own result.
+  // It may have met the result of another attempt, which it has not looked up, or looked up too early.
   call.replay = call.mayBeCommitted = true;
   return attempt(call, slot, sequence, false, run);
 }
