@@ -9,6 +9,7 @@ import { createInterface } from "node:readline";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Prng } from "../../src/testing/sim/prng.js";
+import type { FileOperation } from "../checkers/file-system-model.js";
 import { hasNetem } from "../lab/links.js";
 import { until } from "../until.js";
 import { newSeed, seedOr } from "../soak.js";
@@ -17,6 +18,7 @@ import { ChaosCluster, type ChaosNode } from "./cluster.js";
 import { FAULTS, type Fault } from "./faults.js";
 import { fenceOf } from "./fences.js";
 import { checkFinished, type Ending } from "./finished.js";
+import { checkNames } from "./names.js";
 import type { NodeRow, OpRecord, WorkloadLine } from "./records.js";
 import { storesOf } from "./stores.js";
 
@@ -38,6 +40,7 @@ const say = (text: string): void => void process.stdout.write(`${text}\n`);
 /** The workload process and what it has said. */
 class Workload {
   readonly history: OpRecord[] = [];
+  names: readonly FileOperation[] = [];
   readonly failures: string[] = [];
   readonly #child;
   readonly ready: Promise<void>;
@@ -52,6 +55,8 @@ class Workload {
       counters: 3,
       seed,
       deadlineMs: 60_000,
+      // The check of a history needs memory by the square of its length.
+      namePauseMs: Math.max(200, seconds),
     };
     this.#child = cluster.spawnClient("workload.js", [JSON.stringify(options)]);
     let isReady = (): void => {};
@@ -70,6 +75,7 @@ class Workload {
     createInterface({ input: this.#child.stdout! }).on("line", (text) => {
       const line = JSON.parse(text) as WorkloadLine;
       if (line.type === "op") this.history.push(line.record);
+      else if (line.type === "names") this.names = line.history;
       else if (line.type === "ready") isReady();
       else if (line.type === "finished") this.#finished = line.clients;
       else if (line.type === "failed") this.failures.push(`client ${line.client}: ${line.message}`);
@@ -219,6 +225,8 @@ async function main(): Promise<number> {
     const ending = await workload.finish(SETTLE_MS_MAX);
     verdict = await checkRun(workload.history, cluster.share.mountPoint, { fence, stops: cluster.stops });
     verdict.violations.push(...checkFinished(workload.history, CLIENTS, ending), ...cluster.findings);
+    verdict.violations.push(...(await checkNames(workload.names, cluster.share.mountPoint)));
+    verdict.figures["calls on contended names"] = workload.names.length;
     verdict.figures["killed by the fence"] = cluster.fenced;
     await checkStable(cluster, verdict.violations);
     summarise(verdict, counts, workload.history);

@@ -1,3 +1,5 @@
+import type { FileOperation } from "../checkers/file-system-model.js";
+
 /** One line of the history that the workload writes and the checks read. Times are of `nowUs`. */
 export interface OpRecord {
   readonly client: number;
@@ -34,6 +36,7 @@ export type WorkloadLine =
       readonly atUs: number;
       readonly text: string;
     }
+  | { readonly type: "names"; readonly history: readonly FileOperation[] }
   | { readonly type: "finished"; readonly clients: number }
   | { readonly type: "failed"; readonly client: number; readonly message: string };
 
@@ -55,6 +58,8 @@ export interface WorkloadOptions {
   readonly counters: number;
   readonly seed: number;
   readonly deadlineMs: number;
+  /** Between two steps of a client on the contended names. */
+  readonly namePauseMs: number;
 }
 
 /** Bytes of one journal record: fixed, so that a torn or doubled one is seen at a glance. */

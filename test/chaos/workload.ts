@@ -5,6 +5,7 @@
 import { createInterface } from "node:readline";
 import { connect, ErrorCode, type Handle, HoldfastError, type Session } from "../../src/client/index.js";
 import { Prng } from "../../src/testing/sim/prng.js";
+import { contendForNames } from "./names.js";
 import { journalRecord, nowUs, type OpRecord, type WorkloadLine, type WorkloadOptions } from "./records.js";
 import { paintedBlock, stampOf, stampsOf, WALL_BLOCK_BYTES, WALL_BLOCKS } from "./walls.js";
 
@@ -230,7 +231,11 @@ async function main(): Promise<void> {
     actors.push(new Actor(client, session));
   }
   await Promise.all(actors.map((actor) => actor.open()));
-  say({ type: "ready" });
+  const names = contendForNames(
+    options,
+    () => finishing,
+    () => say({ type: "ready" }),
+  );
   let failed = 0;
   await Promise.all(
     actors.map((actor, client) =>
@@ -241,6 +246,7 @@ async function main(): Promise<void> {
       }),
     ),
   );
+  say({ type: "names", history: await names });
   say({ type: "finished", clients: actors.length - failed });
   process.exitCode = failed > 0 ? 1 : 0;
   process.stdin.destroy();

@@ -245,7 +245,9 @@ export const fileSystemModel: SequentialModel<State, FileCall, FileResult> = {
   initial: { names: {}, handles: {}, inodes: {} },
   step(state, call, result) {
     const outcome = perform(state, call);
-    if (result === null) return Array.isArray(outcome) ? state : outcome.state;
+    // A close whose fsync fails on a full share has closed the handle.
+    const hasClosed = call.op === "close" && result?.error === "DISK_FULL";
+    if (result === null || hasClosed) return Array.isArray(outcome) ? state : outcome.state;
     const { error } = result;
     if (error === undefined)
       return !Array.isArray(outcome) && outcome.value === result.value ? outcome.state : null;
