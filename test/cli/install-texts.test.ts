@@ -99,4 +99,8 @@ describe("the commands for a firewall", () => {
     assert.deepEqual(commands({ ufw: "Status: inactive\n", nft: ruleset("inet", "input", "accept") }), []);
     assert.deepEqual(commands({}), []);
   });
+
+  it("are none for the table that guards a virtual IP", () => {
+    assert.deepEqual(commands({ nft: nft.replace("filter", "holdfast-192.0.2.10") }), []);
+  });
 });

@@ -109,6 +109,9 @@ export function firewallNote({ ports, vrrpPeers }: Traffic, ask: Ask): string[] 
     : needs("nftables", commands, " this, and add it to the rules that load at boot");
 }
 
+/** keepalived loads such a table for each virtual IP. It drops only what reaches a host that has just woken. */
+const OWN_TABLE = /^holdfast-[\d.]+$/;
+
 /** The input chains that drop by policy, or have a rule that drops or rejects. */
 function closedChains(ruleset: string): Chain[] {
   let items: readonly NftItem[];
@@ -127,5 +130,5 @@ function closedChains(ruleset: string): Chain[] {
     );
   return items
     .flatMap(({ chain }) => (chain?.hook === "input" && /^(ip6?|inet)$/.test(chain.family) ? [chain] : []))
-    .filter((chain) => chain.policy === "drop" || drops(chain));
+    .filter((chain) => !OWN_TABLE.test(chain.table) && (chain.policy === "drop" || drops(chain)));
 }
