@@ -12,6 +12,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { promoteMember } from "../commands/change-members.js";
 import { HOST_CONTEXT } from "../context-file.js";
 import { type CliContext, usageError } from "../context.js";
+import { isForPrograms, printDocument } from "../document.js";
 import { EXIT } from "../exit-codes.js";
 import { inOurWords } from "../node-config.js";
 import { ETC, FENCE_KEYRING, MONITORS_UNITS, namedFiles, TLS, UNITS } from "./bundle.js";
@@ -33,6 +34,7 @@ import { securityNotes } from "./host-security.js";
 import { checkBeforeInstall, PROGRAM } from "./install-checks.js";
 import {
   CONFIG,
+  contentOf,
   fileChanges,
   type InstalledFile,
   KEEPALIVED,
@@ -46,6 +48,7 @@ import { mountOrderFiles } from "./mount-order.js";
 import { NFS_RULE, NFS_UNIT } from "./nfs-rule.js";
 import { checked, type Site, siteSchema } from "./plan.js";
 import { remountFiles, remountService, warnOfRemounts } from "./remount-unit.js";
+import { needsRestart } from "./restart.js";
 import { openShares, shareDirectories } from "./share-directories.js";
 import { storageSettings } from "./storage-settings.js";
 import { template } from "./template.js";
@@ -61,6 +64,16 @@ export interface InstallOptions {
   readonly overwrite?: boolean;
   readonly tuneStorage?: boolean;
   readonly remountUnit?: boolean;
+}
+
+/** What `install --dry-run -o json` prints. `deploy` makes its plan of it. */
+export interface InstallPreview {
+  readonly changes: readonly string[];
+  /** The paths of those that are written. */
+  readonly files: readonly string[];
+  readonly differences: readonly string[];
+  readonly restartsNode: boolean;
+  readonly needsOverwrite: boolean;
 }
 
 interface Bundle {
@@ -91,9 +104,12 @@ export async function install(context: CliContext, path: string, options: Instal
   const settings = await storageSettings(config, bundle.path, options.tuneStorage ?? false);
   const files = fileChanges(filesOf(bundle, account));
   const { writes } = files;
-  for (const line of files.differences) context.out(line);
+  const isPreview = options.dryRun === true && isForPrograms(context);
+  if (!isPreview) for (const line of files.differences) context.out(line);
   if (files.refusal !== undefined && !options.overwrite && !options.dryRun) throw files.refusal;
-  const isStale = writes(CONFIG, unitFile(NODE_UNIT));
+  const isStale =
+    writes(unitFile(NODE_UNIT)) ||
+    (writes(CONFIG) && needsRestart(contentOf(CONFIG), bundle.read("node.yaml")));
   const mustPromote = config.cluster.join && (!isRunning || (await roleOf(context, config)) === "learner");
   // A restart would move the virtual IP.
   const ofKeepalived =
@@ -131,6 +147,17 @@ export async function install(context: CliContext, path: string, options: Instal
   if (peers !== null) for (const warning of vrrpWarnings(keepalivedOf(bundle))) context.say(warning);
   for (const note of [...securityNotes(config, peers), ...openShares(config, account), ...settings.notes])
     context.say(note);
+  if (isPreview) {
+    const preview: InstallPreview = {
+      changes: changes.map(({ text }) => text),
+      files: files.written,
+      differences: files.differences,
+      restartsNode: isRunning && isStale,
+      needsOverwrite: files.refusal !== undefined,
+    };
+    printDocument(context, { kind: "InstallPreview", ...preview });
+    return EXIT.ok;
+  }
   // What is created here must be readable for the service user, whatever root's umask.
   process.umask(0o022);
   await applyAll(context, changes, options.dryRun ?? false, AGAIN);
@@ -218,9 +245,10 @@ function checkHost(context: CliContext, account: Account): Change {
     const { items } = JSON.parse(stdout) as { items: Finding[] };
     const failed = items.find(({ result }) => result === "fail");
     if (failed !== undefined) throw unfit(`${failed.check}: ${failed.text}`, AGAIN);
-    // The ports were tried as root.
-    for (const { check, result, text } of items)
-      if (result === "warn" && !check.startsWith("port")) context.say(`warning: ${check}: ${text}`);
+    // The ports were tried as root. Once the nodes run, they find out by themselves whether they have the same shares.
+    for (const { check, result, text, awaitsOthers } of items)
+      if (result === "warn" && !check.startsWith("port") && !awaitsOthers)
+        context.say(`warning: ${check}: ${text}`);
   };
   return { text: `check the host as ${name}`, apply };
 }

@@ -89,11 +89,12 @@ export function fileChanges(wanted: readonly InstalledFile[]) {
     });
   const rejection = unfit(
     `not as in the bundle, and not written by install: ${foreign.join(", ")}`,
-    "add --overwrite, which keeps each file as FILE.old. To keep a setting, first put it below settings in cluster.yaml and run holdfast init --refresh",
+    "add --overwrite, which keeps each file as FILE.old. To keep a setting, first put it below settings in cluster.yaml and run holdfast deploy",
   );
   return {
     changes,
     differences,
+    written,
     refusal: foreign.length === 0 ? undefined : rejection,
     /** systemd has to read its units again. */
     writesUnits: written.some((path) => path.startsWith(unitFile(""))),

@@ -18,6 +18,8 @@ export interface Finding {
   readonly check: string;
   readonly result: "ok" | "warn" | "fail";
   readonly text: string;
+  /** The warning is normal until the other hosts have been checked too. */
+  readonly awaitsOthers?: true;
 }
 
 /** Each host leaves a probe file with its node's name: a host that sees the others' files has the same share. */
@@ -63,12 +65,13 @@ export async function checkShare(
     if (owner !== undefined) findings.push(found("fail", `it belongs to cluster ${owner.clusterName}`));
     if (others.missing.length === 0) findings.push(found("ok", "all members have the same share"));
     else
-      findings.push(
-        found(
+      findings.push({
+        ...found(
           "warn",
           `no probe file of ${others.missing.join(" and ")} is visible here: run this on their hosts too; if you have, it is not the same share`,
         ),
-      );
+        awaitsOthers: true,
+      });
     const acls = (await sambaAclRejection(share.path, share)) || (await protectionDoubt(share));
     if (acls !== "") findings.push(found("fail", acls));
     return [...findings, ...(await checkContent(check, share.path))];
