@@ -105,7 +105,7 @@ export const PAGES = {
     does: "The description of a Holdfast cluster, from which its hosts' bundles are made",
     intro: [
       "`holdfast init` writes this file into the cluster's directory, and makes each host's bundle from it, with its [node.yaml](configuration.md). " +
-        "After a change, run `holdfast init --refresh`, and install each bundle again. The refresh warns of each section that it turns off. An unknown field is rejected.",
+        "After a change, run `holdfast deploy`. It warns of each section that it turns off. An unknown field is rejected.",
     ],
     sections: { Example: [{ example: CLUSTER_EXAMPLE }], Fields: [fieldTable(planSchema)] },
   },

@@ -13,7 +13,8 @@ const MICROCEPH = "/var/snap/microceph/current/conf";
 
 const isMicroCeph = () => !existsSync(STANDARD_CONF) && existsSync(`${MICROCEPH}/ceph.conf`);
 
-function keyCreation({ user, markDown }: CephSettings): string[] {
+/** The arguments of `ceph` that create the fence's key. */
+export function keyCreation({ user, markDown }: CephSettings): string[] {
   return ["auth", "get-or-create", `client.${user}`, ...(markDown ? CEPH_MARK_DOWN_CAPS : CEPH_CAPS)];
 }
 

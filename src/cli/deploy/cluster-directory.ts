@@ -1,3 +1,4 @@
+import { X509Certificate } from "node:crypto";
 import {
   chmodSync,
   copyFileSync,
@@ -5,9 +6,11 @@ import {
   mkdirSync,
   readdirSync,
   readFileSync,
+  realpathSync,
   rmSync,
   writeFileSync,
 } from "node:fs";
+import { isIP } from "node:net";
 import { dirname, isAbsolute, join, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { isMap, isScalar, stringify } from "yaml";
@@ -17,9 +20,10 @@ import { isMapping } from "../../node/schema/structure.js";
 import { readYamlDocument, readYamlFile } from "../../node/yaml-file.js";
 import { isWithin } from "../../runtime/is-within.js";
 import { Authority } from "../certs/authority.js";
+import { findContextFile } from "../context-file.js";
 import { type CliContext, makeContext, usageError } from "../context.js";
 import { inOurWords } from "../node-config.js";
-import { bundleFiles, configOf, namedFiles, TLS } from "./bundle.js";
+import { bundleFiles, configOf, FENCE_KEYRING, namedFiles, TLS } from "./bundle.js";
 import { Checksums } from "./checksums.js";
 import { difference } from "./difference.js";
 import { hearEachOther, KEEPALIVED_CONF } from "./keepalived.js";
@@ -29,6 +33,8 @@ import { updateDocument } from "./plan-text.js";
 
 const CA_DAYS = 3_650;
 const DAYS = 397;
+/** `deploy` renews a certificate that has less time left. */
+const RENEW_WITHIN_MS = 90 * 86_400_000;
 const PRIVATE = 0o600;
 const NAME_IT = "name the directory that holdfast init or serve wrote, with --dir";
 
@@ -44,6 +50,13 @@ export class ClusterDirectory {
     this.planFile = join(this.path, "cluster.yaml");
     this.contextFile = join(this.path, "context.yaml");
     this.certs = join(this.path, "certs");
+  }
+
+  /** The directory that `--dir` names, or else that of the context file. */
+  static find(path: string | undefined): ClusterDirectory {
+    const contextFile = findContextFile(process.env) ?? "";
+    const ofContext = existsSync(contextFile) ? dirname(realpathSync(contextFile)) : "holdfast-cluster";
+    return new ClusterDirectory(path ?? ofContext);
   }
 
   get exists(): boolean {
@@ -107,7 +120,7 @@ export class ClusterDirectory {
     const tls = { ca: "certs/ca.crt", cert: `certs/${ADMIN}.crt`, key: `certs/${ADMIN}.key` };
     writeFileSync(this.contextFile, stringify({ endpoints: endpointsOf(plan), tls }));
     if (!this.exists)
-      return writePrivately(this.planFile, `# After a change: holdfast init --refresh\n${stringify(plan)}`);
+      return writePrivately(this.planFile, `# After a change: holdfast deploy\n${stringify(plan)}`);
     const before = this.read();
     if (isDeepStrictEqual(before, plan)) return chmodSync(this.planFile, PRIVATE);
     const document = readYamlDocument(this.planFile, NAME_IT);
@@ -136,6 +149,13 @@ export class ClusterDirectory {
 
   /** Writes a host's bundle, with a renewed certificate. Returns a warning for each file that was edited there. */
   writeBundle(plan: Plan, host: PlannedHost, data?: string): string[] {
+    const warnings = this.updateBundle(plan, host, data);
+    this.certify(plan, host);
+    return warnings;
+  }
+
+  /** The same, but the certificate stays. */
+  updateBundle(plan: Plan, host: PlannedHost, data?: string): string[] {
     const bundle = this.bundleOf(host);
     const carried = this.carriedFiles(plan);
     mkdirSync(join(bundle, "tls"), { recursive: true, mode: 0o700 });
@@ -148,8 +168,20 @@ export class ClusterDirectory {
       mkdirSync(dirname(join(bundle, name)), { recursive: true });
       writeFileSync(join(bundle, name), content, { mode: 0o600 });
     }
-    this.certify(plan, host);
     return warnings;
+  }
+
+  /** The files of a host's bundle as the plan gives them, by name. Nothing is written. */
+  bundleContent(plan: Plan, host: PlannedHost): Map<string, string | Buffer> {
+    const files = new Map<string, string | Buffer>(bundleFiles(plan, host));
+    const take = (name: string, file: string) => existsSync(file) && files.set(name, readFileSync(file));
+    for (const [name, source] of tlsSources(host)) take(name, join(this.certs, source));
+    // The operator may have put these into the bundle.
+    take(FENCE_KEYRING, join(this.bundleOf(host), FENCE_KEYRING));
+    for (const [name, content] of this.carriedFiles(plan))
+      if (content === undefined) take(name, join(this.bundleOf(host), name));
+      else files.set(name, content);
+    return files;
   }
 
   #write(bundle: string, files: ReadonlyMap<string, string>): string[] {
@@ -185,22 +217,44 @@ export class ClusterDirectory {
   }
 
   certify(plan: Plan, host: PlannedHost): void {
-    const names = [...(plan.dnsNames ?? []), host.dnsName, host.address, ...virtualAddresses(plan)];
-    new Authority(this.certs).issue(
-      host.name,
-      [...new Set(names.filter((name) => name !== undefined))],
-      DAYS,
-    );
-    const sources = { ca: "ca.crt", cert: `${host.name}.crt`, key: `${host.name}.key` };
-    for (const field of ["ca", "cert", "key"] as const)
-      copyFileSync(join(this.certs, sources[field]), join(this.bundleOf(host), TLS[field]));
+    new Authority(this.certs).issue(host.name, certifiedNames(plan, host), DAYS);
+    for (const [name, source] of tlsSources(host))
+      copyFileSync(join(this.certs, source), join(this.bundleOf(host), name));
   }
 
-  /** Makes this process an operator of the cluster. */
-  connect(context: CliContext): CliContext {
-    return connectWith(context, this.contextFile);
+  hasCertificate({ name }: PlannedHost): boolean {
+    return existsSync(join(this.certs, `${name}.crt`));
+  }
+
+  /** True if the host has no certificate, or one that expires soon or lacks a name of the plan. */
+  needsCertificate(plan: Plan, host: PlannedHost): boolean {
+    if (!this.hasCertificate(host)) return true;
+    const certificate = new X509Certificate(readFileSync(join(this.certs, `${host.name}.crt`)));
+    const has = (name: string) =>
+      isIP(name) ? certificate.checkIP(name) : certificate.checkHost(name, { subject: "never" });
+    return (
+      Date.parse(certificate.validTo) - Date.now() < RENEW_WITHIN_MS || !certifiedNames(plan, host).every(has)
+    );
+  }
+
+  /** Makes this process an operator of the cluster. The hosts of a `plan` may be newer than the context file. */
+  connect(context: CliContext, plan?: Plan): CliContext {
+    return { ...connectWith(context, this.contextFile), ...(plan && { endpoints: endpointsOf(plan) }) };
   }
 }
+
+function certifiedNames(plan: Plan, host: PlannedHost): string[] {
+  const names = [...(plan.dnsNames ?? []), host.dnsName, host.address, ...virtualAddresses(plan)];
+  return [...new Set(names.filter((name) => name !== undefined))];
+}
+
+/** Each file of a bundle's TLS, with its source in `certs`. */
+const tlsSources = ({ name }: PlannedHost) =>
+  [
+    [TLS.ca, "ca.crt"],
+    [TLS.cert, `${name}.crt`],
+    [TLS.key, `${name}.key`],
+  ] as const;
 
 /** Plans and bundles may hold the password of a fence command, and their directory may be open to others. */
 function writePrivately(file: string, text: string): void {

@@ -34,11 +34,11 @@ export interface Upgrader {
   pause(): Promise<void>;
 }
 
-const LOOK_MS = 1_000;
+export const LOOK_MS = 1_000;
 /** Looks in a row: so many must be healthy before the next host, and so many without a response mean that a node is down. */
 const STEADY = 3;
 /** How long the cluster may take to be healthy at the start. */
-const FIRST_LOOKS = 30;
+export const FIRST_LOOKS = 30;
 const RESUME = "fix that, and run holdfast upgrade again: it skips the hosts that are done";
 
 /** `holdfast upgrade`. */
@@ -64,7 +64,7 @@ export async function upgrade(context: CliContext, options: UpgradeOptions): Pro
 }
 
 /** Without endpoints that belong to no member, such as that of a host which was replaced. */
-async function statusOf(context: CliContext): Promise<StatusRow[]> {
+export async function statusOf(context: CliContext): Promise<StatusRow[]> {
   const rows = await collectStatus(context);
   const named = rows.filter(({ node }) => node !== "");
   return named.length > 0 ? named : rows;
@@ -72,7 +72,12 @@ async function statusOf(context: CliContext): Promise<StatusRow[]> {
 
 /** Brings every node to the build `target`, one at a time. Throws at the first sign of trouble, before another host is touched. */
 export async function rollingUpgrade(upgrader: Upgrader, target: string, looksMax: number): Promise<void> {
-  let rows = await untilHealthy(upgrader, FIRST_LOOKS, (now) => now.map(problemOf).find(Boolean) ?? "");
+  let rows = await untilHealthy(
+    upgrader,
+    FIRST_LOOKS,
+    (now) => now.map(problemOf).find(Boolean) ?? "",
+    stopped,
+  );
   for (;;) {
     const left = rows.filter((row) => row.build !== target);
     // The leader goes last, so that leadership moves once.
@@ -82,16 +87,17 @@ export async function rollingUpgrade(upgrader: Upgrader, target: string, looksMa
       `${next.node}: ${next.build} -> ${target} (${rows.length - left.length + 1} of ${rows.length})`,
     );
     await upgrader.begin(next);
-    rows = await untilHealthy(upgrader, looksMax, watcher(rows, next, target));
+    rows = await untilHealthy(upgrader, looksMax, watcher(rows, next.node, target, stopped), stopped);
     upgrader.say(`${next.node} is upgraded, and the cluster is healthy.`);
   }
 }
 
-/** `waitsFor` returns why the wait goes on, or throws. */
-async function untilHealthy(
-  upgrader: Upgrader,
+/** `waitsFor` returns why the wait goes on, or throws. `stopped` makes the error of a wait that is over. */
+export async function untilHealthy(
+  upgrader: Pick<Upgrader, "status" | "pause">,
   looksMax: number,
   waitsFor: (rows: readonly NodeRow[]) => string,
+  stopped: (why: string) => Error,
 ): Promise<readonly NodeRow[]> {
   for (let looks = 1, healthy = 0; ; looks++) {
     const rows = await upgrader.status();
@@ -103,11 +109,12 @@ async function untilHealthy(
   }
 }
 
-/** Judges each look while `host` is being upgraded. */
-function watcher(
+/** Judges each look while `host` is being changed. It is back once it runs the build `target`. */
+export function watcher(
   before: readonly NodeRow[],
-  host: NodeRow,
+  host: string,
   target: string,
+  stopped: (why: string) => Error,
 ): (rows: readonly NodeRow[]) => string {
   const uptimes = new Map(before.map(({ node, uptimeMs }) => [node, uptimeMs ?? 0]));
   const silences = new Map<string, number>();
@@ -115,7 +122,7 @@ function watcher(
   return (rows) => {
     for (const { node, address } of before) {
       const row = rows.find((each) => each.address === address);
-      const isAwaited = node === host.node && !isBack;
+      const isAwaited = node === host && !isBack;
       if (row === undefined || row.error !== null) {
         silences.set(node, (silences.get(node) ?? 0) + 1);
         if (!isAwaited && silences.get(node) === STEADY) throw stopped(`${node} does not respond`);
@@ -128,11 +135,12 @@ function watcher(
       else if (hasRestarted)
         throw stopped(isAwaited ? `${node} came back with ${row.build}` : `${node} has restarted`);
     }
-    return isBack ? (rows.map(problemOf).find(Boolean) ?? "") : `${host.node} does not run ${target} yet`;
+    return isBack ? (rows.map(problemOf).find(Boolean) ?? "") : `${host} does not run ${target} yet`;
   };
 }
 
-function problemOf({ node, address, health, error, errors }: NodeRow): string {
+/** Empty for a healthy node. */
+export function problemOf({ node, address, health, error, errors }: NodeRow): string {
   if (health === "ok") return "";
   return `${node || address} is ${health}: ${error ?? errors.join("; ")}`;
 }

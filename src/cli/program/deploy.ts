@@ -3,6 +3,7 @@ import { parseDuration, usageError } from "../context.js";
 import type { AddHostOptions } from "../deploy/add-host.js";
 import type { InitOptions } from "../deploy/init.js";
 import type { InstallOptions } from "../deploy/install.js";
+import type { DeployOptions } from "../deploy/rollout/deploy.js";
 import type { ServeOptions } from "../deploy/serve.js";
 import type { UpgradeOptions } from "../deploy/upgrade.js";
 import { requireNodeParts } from "../node-parts.js";
@@ -13,7 +14,12 @@ const UNINSTALL = `The data directory, the shares, the audit log and the service
 node stays a member: holdfast install brings it back. A file that may have been
 edited by hand is moved to /etc/holdfast.saved-N.`;
 
-/** `serve`, `init`, `install`, `uninstall`, `add-host`, `upgrade`. */
+const DEPLOY = `It logs in with the system's ssh, shows its plan, and asks. It installs this
+program's package, the programs that a host needs, the mount and the bundle.
+A running cluster changes one host at a time, and only while the others are
+healthy. After any trouble, run it again: it skips what is done.`;
+
+/** `serve`, `init`, `deploy`, `install`, `uninstall`, `add-host`, `upgrade`. */
 export function addDeploy(program: Command): void {
   addCommand(program, "serve <directory>", {
     group: "Try",
@@ -106,12 +112,42 @@ export function addDeploy(program: Command): void {
         },
       ),
     );
+  addCommand(program, "deploy", {
+    group: "Maintain",
+    does: "Install, change or upgrade the hosts over SSH, until they are as cluster.yaml says",
+    examples: [
+      "holdfast deploy",
+      "holdfast deploy --dry-run",
+      "holdfast deploy --ceph-admin root@mon1 --yes",
+    ],
+    notes: DEPLOY,
+  })
+    .option("--dry-run", "only show the plan")
+    .option("--yes", "do not ask")
+    .option("--dir <directory>", "what init wrote (default: that of the context file)")
+    .option("--host <name>", "change only this host; repeat for each", collect)
+    .option("--package <file>", "the Debian package of this program (default: the one in this directory)")
+    .option("--ssh-user <name>", "log in as this user; any but root needs sudo without a password", "root")
+    .option("--ceph-admin <login>", "the machine with Ceph's admin key (default: a host, or this machine)")
+    .option("--ceph-fs <name>", "the file system to mount, if Ceph has several")
+    .option("--user <name>", "the service user (default: the one that a host has, or holdfast)")
+    .option("--overwrite", "also replace files that were edited on a host, keeping each as FILE.old")
+    .option("--tune-storage", "also set the Ceph or GlusterFS options for storage on the cluster's own hosts")
+    .option("--wait <duration>", "how long a host may take to be healthy", "5m")
+    .option("--force", "go on after 30 s although the cluster is not healthy")
+    .action(
+      action<[Omit<DeployOptions, "waitMs"> & { wait: string }]>(async (context, flags) => {
+        requireNodeParts();
+        const waitMs = parseDuration(flags.wait, "--wait");
+        return (await import("../deploy/rollout/deploy.js")).deploy(context, { ...flags, waitMs });
+      }),
+    );
   addCommand(program, "install [bundle]", {
     group: "Maintain",
     does: "Install a bundle on this host, and start its node, watchdog and keepalived",
     examples: ["holdfast install n1 --dry-run", "holdfast install n1"],
   })
-    .option("--dry-run", "only show the changes")
+    .option("--dry-run", "only show the changes; as a document with -o json")
     .option("--overwrite", "also replace files that were edited by hand, keeping each as FILE.old")
     .option("--tune-storage", "also set the Ceph or GlusterFS options for storage on the cluster's own hosts")
     .option("--remount-unit", "without a bundle: only install the unit that mounts the storage again")
