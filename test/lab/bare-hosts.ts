@@ -45,6 +45,7 @@ export class BareHosts {
       node: "",
       systemctl: readFileSync(join(CHECKOUT, "test", "lab", "systemctl.sh"), "utf8"),
       ssh: `#!/bin/sh
+while [ "\${1#-}" != "$1" ]; do shift; done
 pid=$(cat "${network.directory}/sshd-\${1#root@}") && shift && exec nsenter --target="$pid" --net --mount --uts sh -c "cd && $*"`,
       scp: `#!/bin/sh
 tar -C "$(dirname "$2")" -c "$(basename "$2")" | ssh "\${3%:}" tar -x`,

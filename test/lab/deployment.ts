@@ -30,13 +30,19 @@ export interface DeploymentOptions extends NetworkOptions {
   /** Ceph's daemons, ceph-fuse and `ceph` are those of Debian's sid. */
   readonly hasNewestCeph?: boolean;
   readonly objectStore?: ObjectStore;
+  /** Puts the package into a directory, and returns its path. Default: that of this checkout. */
+  readonly makeDeb?: (directory: string) => Promise<string>;
+  /** Only the operator's machine gets the package. */
+  readonly isEmpty?: boolean;
 }
 
 /** The first block of commands below a heading of docs/operating/setting-up.md. */
 export const step = (heading: string): string => commandsOf("operating/setting-up", heading)[0];
+/** The same of docs/reference/deploying/by-hand.md. */
+export const byHand = (heading: string): string => commandsOf("reference/deploying/by-hand", heading)[0];
 const glusterStep = (heading: string): string => commandsOf("operating/glusterfs", heading)[0];
 
-/** Hosts on which Holdfast is installed from the Debian package, by the manual's commands. This process joins the operator's network. */
+/** Hosts on which Holdfast is installed from the Debian package, by the manual's commands for doing that by hand. This process joins the operator's network. */
 export class Deployment {
   private constructor(
     readonly options: DeploymentOptions,
@@ -54,7 +60,7 @@ export class Deployment {
   static async create(options: DeploymentOptions): Promise<Deployment> {
     const network = await Network.create(options);
     try {
-      const deb = await buildDeb(network.directory);
+      const deb = await (options.makeDeb ?? buildDeb)(network.directory);
       const bare = new BareHosts(network, join(network.directory, "prefix"));
       if (options.hasNewestCeph) await installNewestCeph(network, join(network.directory, "prefix"));
       const { storage, isColocated } = options;
@@ -65,7 +71,9 @@ export class Deployment {
       const ceph = storage === "ceph" ? cephStorage(network, [], addresses, options.objectStore) : null;
       const operator = await bare.add("client", ADDRESSES.client);
       const hosts = await Promise.all(NODE_NAMES.map((name) => bare.add(name, ADDRESSES[name])));
-      await Promise.all([operator, ...hosts].map((host) => installPackage(host, deb)));
+      await Promise.all(
+        [operator, ...(options.isEmpty ? [] : hosts)].map((host) => installPackage(host, deb)),
+      );
       const servers = (isColocated
         ? [...hosts]
         : await Promise.all(
@@ -88,16 +96,16 @@ export class Deployment {
     }
   }
 
-  /** A further host, with the package. */
+  /** A further host, as the others began. */
   async addHost(name: string, address: string): Promise<Host> {
     const host = await this.bare.add(name, address);
-    await installPackage(host, this.deb);
+    if (!this.options.isEmpty) await installPackage(host, this.deb);
     return host;
   }
 
-  /** The rest of step 1 on CephFS. */
+  /** The rest of a host's preparation, on CephFS. */
   async mountCeph(host: Host): Promise<void> {
-    await this.quietly(host, step("1.").split("\n").slice(1).join("\n"));
+    await this.quietly(host, byHand("Prepare").split("\n").slice(1).join("\n"));
   }
 
   /** Step 1 on GlusterFS, but for the mount. */
@@ -120,8 +128,11 @@ export class Deployment {
   /** The commands of steps 2 and 3. */
   get #initAndInstall(): readonly string[] {
     const { storage, isColocated } = this.options;
-    if (storage === "gluster") return [glusterStep("The cluster"), step("3.")];
-    return isColocated ? commandsOf("operating/fencing", "Ceph on the same hosts") : [step("2."), step("3.")];
+    const install = byHand("Install");
+    if (storage === "gluster") return [glusterStep("The cluster"), install];
+    if (!isColocated) return [step("2."), install];
+    const [init] = commandsOf("operating/fencing", "Ceph on the same hosts");
+    return [init, install.replace("holdfast install", "holdfast install --tune-storage")];
   }
 
   /** Step 2. */
@@ -140,7 +151,7 @@ export class Deployment {
     const printed = outputOf(["step 3"], result) + result.stderr;
     if (process.env["VERBOSE"]) console.log(printed);
     await this.untilHealthy();
-    await until("step 4", WITHIN_MS, () => must(this.operator, step("4."), `${PASSWORD}\n`));
+    await until("step 4", WITHIN_MS, () => must(this.operator, `${step("4.")}; echo done`, `${PASSWORD}\n`));
   }
 
   /** Steps 1 to 4. `edits` are paths in cluster.yaml, with their values. */
@@ -155,11 +166,16 @@ export class Deployment {
 
   /** Changes cluster.yaml, and makes the bundles again. */
   async edit(edits: Readonly<Record<string, unknown>>): Promise<void> {
+    this.editPlan(edits);
+    await must(this.operator, "holdfast init --refresh");
+  }
+
+  /** Changes only cluster.yaml. */
+  editPlan(edits: Readonly<Record<string, unknown>>): void {
     const file = this.operator.path("/root/holdfast-cluster/cluster.yaml");
     const plan = parseDocument(readFileSync(file, "utf8"));
     for (const [path, value] of Object.entries(edits)) plan.setIn(path.split("."), value);
     writeFileSync(file, String(plan));
-    await must(this.operator, "holdfast init --refresh");
   }
 
   async moveLeaderTo({ name }: Host): Promise<void> {
@@ -214,5 +230,5 @@ export class Deployment {
 
 /** The manual's first command. */
 async function installPackage(host: Host, deb: string): Promise<void> {
-  await must(host, `ln -s ${deb} .; ${step("1.").split("\n")[0]}`);
+  await must(host, `ln -s ${deb} .; ${byHand("Prepare").split("\n")[0]}`);
 }

@@ -10,10 +10,10 @@ import { installNode, NEWEST_NODE, root, succeed } from "./npm.js";
 export const DEB_PROGRAMS = { "dpkg-shlibdeps": "dpkg-dev" };
 
 /** Builds the package with a maintained Node.js, whichever runs the tests. */
-async function build(directory: string): Promise<void> {
+async function build(directory: string, checkout = root): Promise<void> {
   const home = mkdtempSync(join(shareBuilds(), "node-"));
   const node = await inMachineNetwork(() => installNode(home, NEWEST_NODE));
-  await succeed(root, node, "scripts/deb/main.mjs", directory);
+  await succeed(checkout, node, "scripts/deb/main.mjs", directory);
 }
 
 /** The Debian package of this checkout, built once for all tests of a run. Only the caller may read it. */
@@ -24,6 +24,21 @@ export async function sharedDeb(): Promise<string> {
 /** Puts a copy of it into a directory; returns its path. */
 export async function buildDeb(directory: string): Promise<string> {
   const deb = await sharedDeb();
+  const copy = join(directory, basename(deb));
+  cpSync(deb, copy);
+  return copy;
+}
+
+/** Puts the Debian package of the latest release into a directory, built by that release's own script; returns its path. */
+export async function releaseDeb(directory: string): Promise<string> {
+  const program = releaseProgram(LATEST_RELEASE);
+  const buildRelease = async (into: string) => {
+    const source = mkdtempSync(join(shareBuilds(), "release-"));
+    cpSync(program, source, { recursive: true, verbatimSymlinks: true });
+    await succeed(root, "sh", "-c", 'git archive "$1" | tar -x -C "$2"', "sh", LATEST_RELEASE, source);
+    await build(into, source);
+  };
+  const deb = fileIn(await cached(`deb-${LATEST_RELEASE}`, buildRelease, dirname(program)));
   const copy = join(directory, basename(deb));
   cpSync(deb, copy);
   return copy;

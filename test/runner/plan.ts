@@ -55,7 +55,7 @@ const FULL_STORES = ["storage/rocks-full.slow", "storage/journal/journal-full.sl
 const AS_CALLER = ["integration/alerts", "integration/caching-mounts", ...MIXED_PROGRAMS];
 /** These assert no times. Their leases outlast a stall of the machine, or they wait for a node that has lost one. */
 const TOLERANT = [
-  ...["deployment", "install", "uninstall", "make-lab"].map((name) => `shared-storage/${name}.slow`),
+  ...["deploy", "install", "uninstall", "make-lab"].map((name) => `shared-storage/${name}.slow`),
   ...["kernel/systemd.slow", "auth/domain.root.slow", "upgrade/releases.slow", "integration/users"],
   "kernel/nfs/modes.slow",
   // It has the default lease, and little load.

@@ -16,6 +16,7 @@ import { until } from "../until.js";
 
 const DIRECTORY = "/root/holdfast-cluster";
 const PROGRAM = '#!/bin/sh\nexec node /usr/local/lib/holdfast/bin/holdfast.js "$@"';
+const confirmed = (commands: string) => commands.replace("holdfast deploy", "$& --yes");
 const OF_STORAGE = /storage|share|fence|mount|keepalived|virtual IP/i;
 
 describe("a cluster of coordinators alone, by the manual's commands", function () {
@@ -60,8 +61,11 @@ describe("a cluster of coordinators alone, by the manual's commands", function (
   });
 
   it("is installed on hosts without storage, and is healthy", async () => {
-    await must(operator, step("Coordinators alone"));
-    assert.doesNotMatch(await everything(operator, step("3.")), OF_STORAGE);
+    const commands = step("Coordinators alone");
+    assert.ok(`${step("1.")}\n${commands}`.split("\n").length <= 4, "more than four commands");
+    const [init = "", deploy = ""] = commands.split("\n");
+    await must(operator, init);
+    assert.doesNotMatch(await everything(operator, confirmed(deploy)), OF_STORAGE);
     const remarks = (await healthyStatus()).split("\n").filter((line) => !/^(NODE|n\d) /.test(line));
     assert.doesNotMatch(remarks.join("\n"), OF_STORAGE);
     for (const host of hosts) assert.equal(await must(host, "ls /srv; ss -Hltn 'sport < :1024'"), "");
@@ -84,10 +88,10 @@ describe("a cluster of coordinators alone, by the manual's commands", function (
   it("replaces a host that was uninstalled", async () => {
     const old = hosts[2] as Host;
     assert.doesNotMatch(await everything(old, "holdfast uninstall"), OF_STORAGE);
-    await must(old, "rm -r /var/lib/holdfast n3");
+    await must(old, "rm -r /var/lib/holdfast");
     const said = await must(operator, `holdfast add-host n3=${old.address} --replace n3`);
     assert.doesNotMatch(
-      await everything(operator, said.match(/^ {2}.*/gm)?.join("\n") ?? "false"),
+      await everything(operator, confirmed(said.match(/^ {2}.*/gm)?.join("\n") ?? "false")),
       OF_STORAGE,
     );
     assert.equal((await healthyStatus()).match(/^n\d .*\b(leader|follower)\b/gm)?.length, 3);
@@ -95,8 +99,6 @@ describe("a cluster of coordinators alone, by the manual's commands", function (
 
   it("gets storage, a share, a fence and a virtual IP later, and the key stays with its owner", async () => {
     await ceph.start(await (network as Network).add("storage", ADDRESSES.storage));
-    const mount = step("1.").split("\n").slice(1).join("\n");
-    await Promise.all(hosts.map((host) => must(host, `{ ${mount}\n} >>/var/log/mount.log 2>&1`)));
     const page = readFileSync(join(CHECKOUT, "docs/operating/setting-up.md"), "utf8");
     const [whole, fields] = [...page.matchAll(/^```yaml\n(.*?)^```/gms)].map(
       ([, text = ""]) => parse(text) as Record<string, unknown>,
@@ -104,9 +106,9 @@ describe("a cluster of coordinators alone, by the manual's commands", function (
     const virtualIp = { virtualIp: whole?.["virtualIp"], vrrp: whole?.["vrrp"] };
     const plan = { ...(parse(read("cluster.yaml")) as object), ...fields, ...virtualIp };
     writeFileSync(operator.path(`${DIRECTORY}/cluster.yaml`), stringify(plan));
-    await must(operator, `holdfast init --refresh; ${step("3.")}`);
+    await must(operator, confirmed(step("3.")));
     await healthyStatus();
-    await must(operator, step("4.").split("\n")[1] ?? "false", "secret\n");
+    await must(operator, step("4."), "secret\n");
     const put = `curl -sSf --cacert ${DIRECTORY}/certs/ca.crt -u anna:secret -X PUT -d saved https://10.77.0.10/demo/file; echo done`;
     await until("a client saves a file at the virtual IP", WITHIN_MS, () => must(operator, put), 200);
     for (const host of hosts) assert.equal(await must(host, "cat /srv/holdfast/demo/file"), "saved");

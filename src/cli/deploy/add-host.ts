@@ -1,16 +1,14 @@
-import { existsSync, realpathSync } from "node:fs";
-import { dirname } from "node:path";
+import { existsSync } from "node:fs";
 import { askAny } from "../../admin/ask.js";
 import { collectStatus } from "../../admin/status.js";
 import { unknownName } from "../../wire/ambiguous.js";
 import { parseAddress } from "../../wire/address.js";
+import { quoted } from "../../wire/shell.js";
 import { addMember, removeMember } from "../commands/change-members.js";
-import { findContextFile } from "../context-file.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { ClusterDirectory } from "./cluster-directory.js";
 import { hostOf } from "./host-names.js";
-import { installCommands } from "./init.js";
 import { isUnicast } from "./keepalived.js";
 import { checkPlan, endpoint, withFlags, virtualAddresses } from "./plan.js";
 import { unfit } from "./this-host.js";
@@ -24,9 +22,7 @@ export interface AddHostOptions {
 
 /** `holdfast add-host`: adds a learner and writes its bundle. Its `install` promotes it. May be repeated if it broke off. */
 export async function addHost(given: CliContext, word: string, options: AddHostOptions): Promise<number> {
-  const contextFile = findContextFile(process.env) ?? "";
-  const ofContext = existsSync(contextFile) ? dirname(realpathSync(contextFile)) : "holdfast-cluster";
-  const directory = new ClusterDirectory(options.dir ?? ofContext);
+  const directory = ClusterDirectory.find(options.dir);
   const before = directory.read();
   const wanted = await hostOf(word, 0, "host");
   const all = directory.connect(given);
@@ -105,14 +101,10 @@ export async function addHost(given: CliContext, word: string, options: AddHostO
   given.out(
     [
       `${old ? `${old.name} is removed, and ` : ""}${host.name} is a member without a vote.`,
-      ...(peers.length === 0
-        ? []
-        : [
-            `First give the other hosts their new VRRP peer, or ${host.name} takes the virtual IP too. This restarts no node:`,
-            ...peers.flatMap((each) => installCommands(directory, each)),
-          ]),
-      `Copy the bundle of ${host.name} to its host, and install it:`,
-      ...installCommands(directory, host),
+      peers.length === 0
+        ? "Install it:"
+        : `Install it. The other hosts first get their new VRRP peer, or ${host.name} takes the virtual IP too; that restarts no node:`,
+      `  holdfast deploy${options.dir === undefined ? "" : ` --dir ${quoted(options.dir)}`}${peers.length === 0 ? ` --host ${host.name}` : ""}`,
       ...(virtualAddresses(plan).length > 1
         ? ["Then give it virtual IPs:", "  holdfast addresses balance"]
         : []),

@@ -1,10 +1,6 @@
 import { existsSync, mkdirSync, realpathSync, rmSync, symlinkSync } from "node:fs";
 import { dirname, join, posix } from "node:path";
 import { warnOfRepeat } from "../../node/repeat-warning.js";
-import { AccountCheck } from "../../node/principals.js";
-import { exportWarnings } from "../../node/shares/nfs-exports.js";
-import { withoutOverlaps } from "../../node/shares/overlap.js";
-import { isWithin } from "../../runtime/is-within.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { userContext } from "../context-file.js";
 import { type CliContext, usageError } from "../context.js";
@@ -20,6 +16,7 @@ import { addressesOf, hostOf, type Resolver, systemResolver } from "./host-names
 import { mountCommands } from "./mount-commands.js";
 import { NFS_PORT } from "./nfs-rule.js";
 import { checkShares } from "./own-shares.js";
+import { checkedConfigs, planWarnings } from "./plan-checks.js";
 import {
   ADMIN,
   checkPlan,
@@ -115,56 +112,19 @@ export async function init(
       ErrorCode.PRECONDITION_FAILED,
       `${shown(directory.path)} holds a cluster already`,
       {
-        next: "edit its cluster.yaml and run holdfast init --refresh, or choose another directory with --dir",
+        next: "edit its cluster.yaml and run holdfast deploy, or choose another directory with --dir",
       },
     );
   const flags = options.refresh ? [] : FLAGS;
   const plan = await withFlags(flags, () => (options.refresh ? directory.read() : planOf(options, resolve)));
-  const configs = await withFlags(flags, () =>
-    Promise.all(plan.hosts.map((host) => directory.check(plan, host))),
-  );
+  const configs = await checkedConfigs(directory, plan, flags);
   const { shares = [], fence, nfs } = configs[0] ?? {};
-  const outside = shares.find(({ path }) => !isWithin(plan.mount, path));
-  if (outside !== undefined)
-    throw usageError(
-      `share ${outside.name} is not below ${plan.mount}`,
-      "name the storage's mount point with --mount",
-    );
-  const carried = directory.carriedFiles(plan);
+  const warnings = planWarnings(directory, plan, configs);
   if (!options.refresh) directory.create("--dir");
   const changesVrrp = plan.hosts.length > 1 && directory.changesVrrp(plan);
-  for (const section of directory.sectionsTurned("on", plan))
-    context.say(
-      `note: this refresh turns ${section} on. To keep it off, write "${section}: null" below settings`,
-    );
-  for (const section of directory.sectionsTurned("off", plan))
-    context.say(
-      `warning: this refresh turns ${section} off: the bundles had it, and cluster.yaml no longer gives it`,
-    );
   directory.save(plan);
-  for (const warning of plan.hosts.flatMap((host) => directory.writeBundle(plan, host))) context.say(warning);
-
-  for (const [name, content] of carried)
-    if (content === undefined)
-      context.say(
-        `warning: ${name} is not beside cluster.yaml, so each host needs it as ${posix.join(ETC, name)}`,
-      );
-  // Only cluster.yaml can have them, and a refresh also renews certificates.
-  const doubts = configs
-    .slice(0, 1)
-    .flatMap((config) => [
-      ...new AccountCheck(config, null).warnings(config),
-      ...exportWarnings(config, null),
-    ]);
-  for (const text of [...withoutOverlaps(shares).withheld.map(({ why }) => why), ...doubts])
-    context.say(`warning: ${text}`);
-  if (plan.hosts.length < 3)
-    context.say("warning: with fewer than three hosts, the failure of one stops the cluster");
-  const hasStorage = plan.storage !== "none";
-  if (hasStorage && plan.hosts.length > 1 && (fence?.ceph ?? fence?.gluster ?? fence?.command) === undefined)
-    context.say(
-      "warning: without a fence, a dead host's files stay blocked, and its late writes can land. See docs/operating/fencing.md",
-    );
+  warnings.push(...plan.hosts.flatMap((host) => directory.writeBundle(plan, host)));
+  for (const warning of warnings) context.say(warning);
   if (options.markDown && fence?.ceph)
     context.say(
       `note: with --mark-down, the fence's key can mark any OSD down and change any CephFS: see docs/operating/fencing.md. install creates the key by:\n  ${keyCommand(fence.ceph)}`,
@@ -187,40 +147,28 @@ export async function init(
   const passwords = [...new Set([ADMIN, ...exported])].map(
     (name) => `  holdfast users passwd ${quoted(name)}`,
   );
-  const forNewCluster = hasStorage
-    ? [...passwords, "On a client:", ...mountCommands(reach, shares)]
-    : ["The hosts are coordinators alone, without storage. To add shares: docs/operating/setting-up.md"];
+  const forNewCluster =
+    plan.storage !== "none"
+      ? [...passwords, "On a client:", ...mountCommands(reach, shares)]
+      : ["The hosts are coordinators alone, without storage. To add shares: docs/operating/setting-up.md"];
   context.out(
     [
       `Wrote ${shown(directory.path)}. Keep it: it holds the key of the CA.`,
       ...(changesVrrp
         ? [
-            "Hosts with the old and the new VRRP settings would each take the virtual IP. So first leave it to one:",
+            "Hosts with the old and the new VRRP settings would each take the virtual IP. If you install by hand, first leave it to one:",
             ...plan.hosts.slice(1).map((host) => `  ssh root@${host.address} systemctl stop keepalived`),
           ]
         : []),
-      options.refresh
-        ? "Install each bundle again, one host at a time:"
-        : "Copy each bundle to its host, and install it:",
-      ...plan.hosts.flatMap((host) => installCommands(directory, host)),
-      "Then, here:",
+      "Next, here:",
       ...(makeDefaultContext(directory)
         ? []
         : [`  export HOLDFAST_CONTEXT=${quoted(directory.contextFile)}`]),
-      "  holdfast status",
+      "  holdfast deploy",
       ...(options.refresh ? [] : forNewCluster),
     ].join("\n"),
   );
   return EXIT.ok;
-}
-
-/** The two commands that bring a bundle to its host. */
-export function installCommands(directory: ClusterDirectory, host: PlannedHost): string[] {
-  const { name, address } = host;
-  return [
-    `  scp -r ${quoted(shown(directory.bundleOf(host)))} root@${address.includes(":") ? `[${address}]` : address}:`,
-    `  ssh root@${address} holdfast install ${name}`,
-  ];
 }
 
 async function planOf(options: InitOptions, resolve: Resolver): Promise<Plan> {

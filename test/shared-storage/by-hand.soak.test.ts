@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { appendFileSync, readFileSync } from "node:fs";
+import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 import { Writer } from "../kernel/writer.js";
 import { ADDRESSES, VIRTUAL_IP } from "../lab/addresses.js";
@@ -11,12 +11,9 @@ import type { Host } from "../lab/host.js";
 import { PASSWORD } from "../lab/lab.js";
 import { commandsOf } from "../lab/manual.js";
 import { useDeployment } from "../lab/mocha.js";
-import { CHECKOUT } from "../lab/network.js";
 import { WITHIN_MS } from "../lab/processes.js";
 import { SERVICE_ID } from "../service-user.js";
 import { until } from "../until.js";
-
-const PAGE = readFileSync(join(CHECKOUT, "docs", "operating", "setting-up.md"), "utf8");
 
 /** All hosts, the storage and a guest share this machine's cores. A lease of a second would get live hosts fenced. */
 const SLOW_MACHINE =
@@ -24,7 +21,7 @@ const SLOW_MACHINE =
 /** Every file that an installation writes, with its inode and time, and the processes that it has started. */
 const FINGERPRINT = "find /etc /run/systemd -type f -printf '%p %i %C@\\n' | sort; ls /var/lib /srv/holdfast";
 
-describe("the deployment page, from the Debian package on CephFS", function () {
+describe("setting up by hand, from the Debian package on CephFS", function () {
   this.timeout(8 * WITHIN_MS);
   const site = useDeployment(
     { storage: "ceph" },
@@ -51,11 +48,7 @@ describe("the deployment page, from the Debian package on CephFS", function () {
     assert.equal(stored.slice(0, acknowledged.length), acknowledged);
   }
 
-  it("has five steps", () => {
-    assert.equal(PAGE.match(/^## \d/gm)?.length, 5);
-  });
-
-  it("steps 1 and 2: a host that is not fit gets one line and no change, and so does a dry run", async () => {
+  it("a host that is not fit gets one line and no change, and so does a dry run", async () => {
     const [n1] = hosts as [Host];
     await must(operator, step("2."));
     appendFileSync(operator.path("/root/holdfast-cluster/cluster.yaml"), SLOW_MACHINE);
@@ -94,7 +87,7 @@ describe("the deployment page, from the Debian package on CephFS", function () {
     assert.equal(await must(n1, FINGERPRINT), before);
   });
 
-  it("steps 3 and 4 make a healthy cluster; a second install changes nothing, and overwrites nothing unasked", async () => {
+  it("install makes a healthy cluster; a second install changes nothing, and overwrites nothing unasked", async () => {
     const [n1] = hosts as [Host];
     await site().install();
     assert.equal(
@@ -116,7 +109,7 @@ describe("the deployment page, from the Debian package on CephFS", function () {
     await must(n1, "sed -i '$d' /etc/holdfast/node.yaml");
   });
 
-  it("step 5: a kernel's mount keeps its open file through the death of the host with the virtual IP", async () => {
+  it("a kernel's mount keeps its open file through the death of the host with the virtual IP", async () => {
     guest = await Guest.start(site().network, { kernel: "uml" });
     await guest.must(["sh", "-c", step("5.")], { env: { PASSWD: PASSWORD } });
     writer = new Writer(guest, "/mnt", "records");
@@ -136,7 +129,7 @@ describe("the deployment page, from the Debian package on CephFS", function () {
     hosts.push(n4);
     await must(n4, `ceph fs authorize ${CEPH_FS} client.n4 / rw -o /etc/ceph/ceph.client.n4.keyring`);
     await prepare(n4);
-    const replacing = commandsOf("operating/operations", "Adding or replacing")[0]
+    const replacing = commandsOf("reference/deploying/by-hand", "Add or replace")[0]
       .replace("--replace n3", `--replace ${dead.name}`)
       .replace("1 2 4", hosts.map(({ name }) => name.slice(1)).join(" "));
     assert.doesNotMatch(await must(operator, replacing), /systemctl restart/);
@@ -171,7 +164,7 @@ describe("the deployment page, from the Debian package on CephFS", function () {
       sed -i '/^Version/s/$/+1/' tree/DEBIAN/control; echo newer >tree/usr/lib/holdfast/dist/src/build-id
       dpkg-deb -Znone --build tree .; apt install ./holdfast_*.deb
       { echo cd ${newer}; cat; } >upgrade.sh`,
-      commandsOf("operating/upgrades", "Rolling upgrade")[0],
+      commandsOf("reference/deploying/by-hand", "Upgrade")[0],
     );
     const failed = await shell(
       operator,
