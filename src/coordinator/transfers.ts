@@ -363,7 +363,8 @@ export class Transfers {
       if (owner.revokedFor || owner.fencing) return null;
       if (!this.#isOverdue(operation, owner.name, nowMs - attempt.askedAtMs)) return null;
       const cause = "it did not release a session for a forced transfer";
-      return { revokeNodeLease: { node: owner.name, incarnation: owner.incarnation, cause } };
+      const operationId = supports(state.cluster(), "revokedOwners") ? id : "";
+      return { revokeNodeLease: { node: owner.name, incarnation: owner.incarnation, cause, operationId } };
     }
     if (nowMs - attempt.askedAtMs < this.#releaseTimeoutMs) return null;
     this.#attempts.set(key, { count: attempt.count + 1, askedAtMs: nowMs });

@@ -169,7 +169,7 @@ const FEATURES = {
   lateAttaches: 13,
   /** A put gives a restored file its owner, mode and times. */
   restoringPuts: 13,
-  /** A forced operation records the owners whose leases were revoked, and what they had. */
+  /** A forced operation revokes no lease of an owner that has released meanwhile, and records those that it does revoke. */
   revokedOwners: 13,
   /** A pending delete keeps its client when it is handed to another handle. */
   deleters: 13,

@@ -286,6 +286,8 @@ describe("a forced transfer from an owner that renews its lease", () => {
   for (const [logMs, drainMs] of [
     [1, 2_800],
     [600, 1_200],
+    // The release is in flight when the leader proposes the revocation.
+    [600, 2_200],
   ] as const)
     it(`and drains for ${drainMs} ms harms no other session, where a write to each log takes ${logMs} ms`, async () => {
       const { hosts, operation, begin, release } = await stage();

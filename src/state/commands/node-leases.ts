@@ -3,7 +3,7 @@ import type { Decoded } from "../../wire/decoded.js";
 import { ErrorCode } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { EventKind } from "../events.js";
-import { noteRevokedOwner } from "../steps/operations.js";
+import { noteRevokedOwner, waitsFor } from "../steps/operations.js";
 import { NodeRow } from "../tables/records.js";
 import { fail, type Tx } from "../tx.js";
 import { labelProblem } from "../validate.js";
@@ -12,6 +12,13 @@ import { labelProblem } from "../validate.js";
 export function revokeNodeLease(tx: Tx, command: Decoded<v1.IRevokeNodeLease>): v1.ICommandResult {
   const node = labelProblem("cause", command.cause) ?? leaseHolder(tx, command);
   if (!(node instanceof NodeRow)) return node;
+  // The owner's release, or a cancel, may have been in flight when the leader proposed this.
+  const operation = tx.store.operations.get(command.operationId);
+  if (operation !== undefined && !waitsFor(operation, node))
+    return fail(
+      ErrorCode.NO_CHANGE,
+      `operation ${operation.r.id} does not wait for node ${node.r.name} any more`,
+    );
   node.r.revokedFor = command.cause;
   noteRevokedOwner(tx, node);
   return changed(tx, node, `the lease of node ${node.r.name} is revoked: ${command.cause}`);

@@ -1,6 +1,6 @@
 import type { v1 } from "../../wire/index.js";
 import { idOf } from "../ids.js";
-import type { NodeRow } from "../tables/records.js";
+import type { NodeRow, OperationRow } from "../tables/records.js";
 import type { Tx } from "../tx.js";
 import { BULK_CLOSES } from "./bulk-close.js";
 
@@ -25,6 +25,12 @@ export function noteItem(
   tx.store.touch(operation);
 }
 
+export function waitsFor({ r }: OperationRow, node: NodeRow): boolean {
+  return (
+    r.state === "running" && r.items.some(({ from, state }) => from === node.r.name && state !== "moved")
+  );
+}
+
 /**
  * Records a revocation in each forced operation that waits for the node. The counts are taken now: the operation may end
  * before the node is declared down, if the owner releases a session with the rest of its lease.
@@ -32,8 +38,7 @@ export function noteItem(
 export function noteRevokedOwner(tx: Tx, node: NodeRow): void {
   for (const operation of tx.store.operations.values()) {
     const { r } = operation;
-    if (r.state !== "running" || !r.listsRevokedOwners) continue;
-    if (!r.items.some(({ from, state }) => from === node.r.name && state !== "moved")) continue;
+    if (!r.listsRevokedOwners || !waitsFor(operation, node)) continue;
     r.revokedOwners = [...r.revokedOwners, revokedOwner(tx, node)];
     tx.store.touch(operation);
   }
