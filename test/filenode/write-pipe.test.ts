@@ -31,6 +31,7 @@ async function setup(
     admit: () => {
       if (options.leaseHeld?.() === false) throw new HoldfastError(ErrorCode.LEASE_LOST, "no lease");
     },
+    admitBatch() {},
     writesPerSyncMax: 32,
     writeThrough: true,
   });

@@ -10,6 +10,7 @@ import type { NodeCore } from "../core.js";
 import { ABSENT } from "../../vfs/names.js";
 import { idKey } from "../ids.js";
 import { baseName, parentOf } from "../../vfs/paths.js";
+import { rejectWhileFrozen } from "../sessions/release.js";
 import { OpenHandle, type OwnedSession } from "../sessions/sessions.js";
 import { WritePipe } from "./write-pipe.js";
 import { interceptFile } from "../../vfs/intercept.js";
@@ -277,6 +278,8 @@ export function pipeOf(core: NodeCore, handle: OpenHandle): WritePipe {
     gate: core.writeGateOf(handle.share),
     file: () => descriptor(core, handle),
     admit: () => admitWrite(core, handle),
+    // A transfer then waits for one fsync, and not for a queue of them.
+    admitBatch: () => rejectWhileFrozen(core, handle.session),
     writesPerSyncMax: core.limits.writesPerSyncMax,
     get writeThrough() {
       return handle.writeThrough;

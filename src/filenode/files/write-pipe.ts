@@ -24,6 +24,8 @@ export interface WritePipeEnv {
   file(): Promise<VfsFile>;
   /** Throws when this node may not write any more: asked for each write right before it goes to the kernel. */
   admit(): void;
+  /** Throws when writes that have not begun are left to their client's retry. */
+  admitBatch(): void;
   readonly writesPerSyncMax: number;
   /** True: the response waits for an fsync. */
   readonly writeThrough: boolean;
@@ -68,6 +70,7 @@ export class WritePipe {
   private async runBatch(batch: readonly QueuedWrite[]): Promise<void> {
     const written: QueuedWrite[] = [];
     try {
+      this.env.admitBatch();
       // Outside the gate: an open may hang for as long as a dead host holds the file.
       const file = await this.env.file();
       await this.env.gate.run(
