@@ -102,7 +102,7 @@ export interface MemberHealth {
   readonly slowDiskMs: number;
   /** Its disk is too slow for it to follow the log, and that of another member is not. */
   readonly hasStalledDisk: boolean;
-  /** Others say that it falls further and further behind the log, or has not caught up since its lease was revoked. */
+  /** Others say that it falls further and further behind the log, or that it has not caught up since. */
   readonly isBehind: boolean;
   readonly lags: readonly Lag[];
   /** Entries that are committed, as far as it has heard from any member, and not applied here. */

@@ -7,7 +7,7 @@
  */
 import type { RaftId } from "../raft/index.js";
 import { supports } from "../state/index.js";
-import type { v1 } from "../wire/index.js";
+import { v1 } from "../wire/index.js";
 import type { Lag } from "./api.js";
 import type { Member } from "./member.js";
 import { PeerHealth } from "./member-state.js";
@@ -115,10 +115,14 @@ function fallsBehind(member: Member, peer: PeerHealth): boolean {
   );
 }
 
-/** Every member reports this, since a node with a bad link may not hear the leader, or the leader may be new. */
+/**
+ * Every member reports this, since a node with a bad link may not hear the leader, or the leader may be new. It does so before a
+ * revocation too, because the node registers again as soon as it learns of that. A node that has merely restarted is not held up.
+ */
 function staysBehind(member: Member, id: RaftId, peer: PeerHealth): boolean {
-  const mayLag = !isHeard(peer) || peer.delayRounds >= GROWTH_ROUNDS;
-  return mayLag && !!member.machine.node(nameOf(member, id))?.revokedFor;
+  if (isHeard(peer) && peer.delayRounds < GROWTH_ROUNDS) return false;
+  const node = member.machine.node(nameOf(member, id));
+  return node !== undefined && (node.status === v1.NodeStatus.NODE_UP || node.revokedFor !== "");
 }
 
 function hasStalled({ clock, fitness }: Member): boolean {

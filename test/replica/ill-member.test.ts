@@ -157,10 +157,12 @@ describe("a member that cannot follow the log", () => {
       assert.ok(!ill.health().isBehind);
     });
 
-  it("knows that it is behind if its lease was revoked while no member heard it", async () => {
+  it("knows that it is behind while no member hears it, before and after its lease is revoked", async () => {
     const loaded = await LoadedCluster.start();
     const { cluster, ill } = loaded;
     cluster.network.copies = (from) => (from === ill ? 0 : 1);
+    await loaded.work(2_000);
+    assert.deepEqual([loaded.revoked, cluster.replica(ill).health().isBehind], [[], true]);
     await loaded.work(WITHIN_MS);
     await cluster.world.pass(1_000);
     assert.deepEqual([loaded.revoked, cluster.replica(ill).health().isBehind], [[`n${ill}`], true]);
