@@ -59,6 +59,8 @@ export function successionReason(member: Member): string | null {
   if (member.deps.diskLow()) return "its disk is nearly full";
   const diskMs = ownReport(member).diskMs ?? 0;
   if (isSlowDisk(member, diskMs)) return `a write to the log takes ${diskMs} ms`;
+  // The next leader would begin the fence again, while the sessions of that node wait.
+  if ([...member.machine.nodes()].some(({ fencing }) => fencing)) return null;
   // A link that drops large packets fails only at the leader, so each leader would find that another member has more links.
   const { term } = member.raft.status();
   if (reports.movedInTerm !== 0 && reports.movedInTerm !== term) return null;

@@ -186,6 +186,17 @@ describe("a member that cannot follow the log", () => {
     assert.deepEqual(loaded.revoked, [`n${loaded.ill}`]);
   });
 
+  it("causes no change of leader while it is being fenced", async () => {
+    const { cluster, ill, firstTerm } = await LoadedCluster.start();
+    const leader = cluster.leader ?? assert.fail("there is no leader");
+    await cluster.world.settled(
+      leader.propose({ nodeDown: { node: `n${ill}`, incarnation: 1, beginFence: true } }),
+    );
+    cluster.network.cut(leader.raftId, ill, true);
+    await cluster.world.pass(6_000);
+    assert.equal(cluster.leader?.leader().term, firstTerm);
+  });
+
   it("keeps it while its delay does not grow", async () => {
     const loaded = await LoadedCluster.start();
     loaded.throttle(Infinity, 900);
