@@ -151,6 +151,11 @@ export class SimPeerNetwork {
     return false;
   }
 
+  /** Above zero if such a link carries no snapshot: the time after which the transfer fails. */
+  protected snapshotStallUs(_from: number, _to: number): number {
+    return 0;
+  }
+
   private reachable(from: Endpoint, to: number): boolean {
     const target = this.endpoints.get(to);
     if (target === undefined || !target.process.alive) return false;
@@ -219,6 +224,8 @@ export class SimPeerNetwork {
       const first = await source.next();
       await this.pause(500);
       if (target === undefined || !usable() || !this.welcomed(from, target)) return false;
+      const stallUs = this.snapshotStallUs(from.id, to);
+      if (stallUs > 0) return await this.pause(stallUs).then(() => false);
       const sink = target.events.onSnapshot(from.id, first);
       if (sink === null) return false;
       for (let chunk = first; ; chunk = await source.next()) {

@@ -45,6 +45,10 @@ export class LeanLinks extends SimPeerNetwork {
     return leftUs > 0 && leftUs <= REDIAL_US;
   }
 
+  protected override snapshotStallUs(from: number, to: number): number {
+    return this.wrongMtu.has(from) || this.wrongMtu.has(to) ? KEEPALIVE_US : 0;
+  }
+
   /** What waits on the slow links, with its receiver. */
   private readonly queued = new Map<() => void, number>();
 
