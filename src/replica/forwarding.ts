@@ -1,10 +1,11 @@
 import type { RaftId, Term } from "../raft/index.js";
 import type { v1 } from "../wire/index.js";
-import { diskFull, overloaded } from "./health.js";
+import { overloaded } from "./health.js";
 import { growsState } from "./log-record.js";
 import type { Member } from "./member.js";
 import { type Incoming, Passed } from "./member-state.js";
 import type { Proposal } from "./proposals.js";
+import { lackOfSpace } from "./succession.js";
 
 /** Bytes of commands in one forward frame. */
 const FORWARD_FRAME_BYTES = 512 * 1024;
@@ -63,7 +64,7 @@ export function forwardReceived(member: Member, from: RaftId, frame: v1.IForward
   if (passed.incoming.length + fresh.length > config.pendingProposalsMax)
     return reject(member, term, fresh, overloaded(config.name, passed.incoming.length));
   const growth = member.deps.diskLow() ? fresh.filter((p) => growsState(p.command)) : [];
-  reject(member, term, growth, diskFull(config.name));
+  if (growth.length > 0) reject(member, term, growth, lackOfSpace(member));
   passed.incoming.push(...(growth.length === 0 ? fresh : fresh.filter((p) => !growth.includes(p))));
 }
 

@@ -55,15 +55,6 @@ export function overloaded(node: string, waiting: number): v1.IErrorDetail {
   return errorDetail(ErrorCode.OVERLOADED, `${waiting} commands wait at ${node}`, { node, retryAfterMs: 50 });
 }
 
-/** The response to a command that needs space, at a leader that has none. */
-export function diskFull(node: string): v1.IErrorDetail {
-  return errorDetail(
-    ErrorCode.DISK_FULL,
-    `the disk of leader ${node} is nearly full; only what frees space is accepted`,
-    { node, next: "free space on its disk; it resumes automatically", retryAfterMs: 1_000 },
-  );
-}
-
 /** The response to a call that waited in vain and certainly had no effect. */
 export function waitedFor({ role }: Member, what: string): v1.IErrorDetail {
   if (role.leaderId !== 0) return errorDetail(ErrorCode.DEADLINE_EXCEEDED, what);

@@ -145,6 +145,7 @@ export function ownReport(member: Member): v1.IPeerReport {
     applied: member.position.index,
     stalls: hasStalled(member),
     diskLow: member.deps.diskLow(),
+    moved: member.reports.movedInTerm !== 0,
     diskMs: Math.round(Math.max(member.fitness.disk.ms, hungMs(member))),
   };
 }
@@ -164,7 +165,7 @@ function isLinked({ raftId }: Member, peer: PeerHealth): boolean {
   return isHeard(peer) && peer.report.hears?.includes(raftId) !== false;
 }
 
-function heardReports({ reports }: Member): v1.IPeerReport[] {
+export function heardReports({ reports }: Member): v1.IPeerReport[] {
   return [...reports.peers.values()].filter(isHeard).map(({ report }) => report);
 }
 

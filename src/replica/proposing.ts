@@ -2,10 +2,11 @@ import { v1 } from "../wire/index.js";
 import type { ProposeOptions } from "./api.js";
 import type { Incoming } from "./member-state.js";
 import { forward, reject } from "./forwarding.js";
-import { diskFull, overloaded } from "./health.js";
+import { overloaded } from "./health.js";
 import { encodeLogRecord, growsState, RecordSpace } from "./log-record.js";
 import type { Member } from "./member.js";
 import type { Proposal, ProposalDone } from "./proposals.js";
+import { lackOfSpace } from "./succession.js";
 
 /** Commands appended by one call of the core, so that one turn stays short. */
 const PROPOSE_BATCH_MAX = 4_096;
@@ -121,11 +122,11 @@ function encode(
 }
 
 /** While the disk is nearly full, only what frees space or keeps something alive goes on. */
-function dropGrowth({ deps, book, config }: Member, proposals: Proposal[]): Proposal[] {
-  if (proposals.length === 0 || !deps.diskLow()) return proposals;
+function dropGrowth(member: Member, proposals: Proposal[]): Proposal[] {
+  if (proposals.length === 0 || !member.deps.diskLow()) return proposals;
   return proposals.filter((proposal) => {
     const grows = growsState(proposal.command);
-    if (grows) book.reject(proposal, diskFull(config.name));
+    if (grows) member.book.reject(proposal, lackOfSpace(member));
     return !grows;
   });
 }

@@ -3,15 +3,17 @@
  * slow, and then the number of working links. Leadership moves of its own accord only up that ranking.
  */
 import type { RaftId } from "../raft/index.js";
+import { ErrorCode, errorDetail } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import type { Member } from "./member.js";
 import { nameOf } from "./membership.js";
-import { DISK_STALL_MS, isSlowDisk, LASTING_ROUNDS, ownReport } from "./peer-reports.js";
+import { DISK_STALL_MS, heardReports, isSlowDisk, LASTING_ROUNDS, ownReport } from "./peer-reports.js";
 
 /** A transfer that fails has held up all proposals for an election timeout, so the next one waits so many rounds more. */
 const RETRY_ROUNDS = 3;
 /** A move has helped once all members have kept up for so many rounds. */
 const HELPED_ROUNDS = 8;
+const HANDOVER_RETRY_MS = 100;
 
 /** The living voter that ranks highest, and among equals has most of the log; zero for none. */
 export function bestSuccessor(member: Member): RaftId {
@@ -48,6 +50,19 @@ export function isFullerThanLeader(member: Member, id: RaftId): boolean {
   return isLow(id) && !isLow(member.role.leaderId);
 }
 
+/** A full leader's response to a command that needs space. While a member with space is about to lead, callers try again. */
+export function lackOfSpace(member: Member): v1.IErrorDetail {
+  const [node, successor] = [member.config.name, bestSuccessor(member)];
+  if (advantageOf(member, successor) <= 0 || member.reports.peers.get(successor)?.report.diskLow)
+    return errorDetail(
+      ErrorCode.DISK_FULL,
+      `the disk of leader ${node} is nearly full; only what frees space is accepted`,
+      { node, next: "free space on its disk; it resumes automatically", retryAfterMs: 1_000 },
+    );
+  const text = `the disk of leader ${node} is nearly full, so it hands over to ${nameOf(member, successor)}`;
+  return errorDetail(ErrorCode.OVERLOADED, text, { node, retryAfterMs: HANDOVER_RETRY_MS });
+}
+
 /** Called once in each round of reports. Returns why this member should give its leadership away now, or null. */
 export function successionReason(member: Member): string | null {
   const { reports, role } = member;
@@ -63,7 +78,8 @@ export function successionReason(member: Member): string | null {
   if ([...member.machine.nodes()].some(({ fencing }) => fencing)) return null;
   // A link that drops large packets fails only at the leader, so each leader would find that another member has more links.
   const { term } = member.raft.status();
-  if (reports.movedInTerm !== 0 && reports.movedInTerm !== term) return null;
+  const hasMoved = reports.movedInTerm !== 0 && reports.movedInTerm !== term;
+  if (hasMoved || heardReports(member).some(({ moved }) => moved)) return null;
   reports.movedInTerm = term;
   return `${nameOf(member, successor)} reaches more members`;
 }

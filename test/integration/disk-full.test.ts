@@ -117,11 +117,21 @@ describe("a full disk", function () {
     const client = await connect({ nodes: [cluster.node("n2").grpc], deadlineMs: 60_000, witness: false });
     session = client;
     await disks[0]?.fill(40 * 1024 * 1024);
-    await until("the status says why", 60_000, async () =>
-      JSON.stringify(await cluster.items("status")).includes("the disk is nearly full"),
-    );
-    await until("a file can be opened", 10_000, () => client.open("demo:/new", { disposition: "open-if" }));
-    assert.notEqual(await cluster.leader(), "n1");
+    let hasMoved = false;
+    const handOver = async () => {
+      await until("the status says why", 60_000, async () =>
+        JSON.stringify(await cluster.items("status")).includes("the disk is nearly full"),
+      );
+      await until("another member leads", 10_000, async () => (await cluster.leader()) !== "n1");
+    };
+    const open = async () =>
+      (await client.open("demo:/new", { disposition: "open-if", deadlineMs: 10_000 })).close();
+    // No open fails, not even before the other member leads.
+    const openAllTheTime = async () => {
+      while (!hasMoved) await open();
+    };
+    await Promise.all([handOver().finally(() => (hasMoved = true)), openAllTheTime()]);
+    await open();
     const to = client.owner === "n3" ? "n2" : "n3";
     const moved = await cluster.cli(
       "transfer",

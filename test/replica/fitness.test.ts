@@ -58,11 +58,12 @@ describe("replica, fitness to lead and time", () => {
     assert.deepEqual([counts, excused], [["event_loop_stalls"], 1]);
   });
 
-  it("refuses growth while the leader's disk is nearly full, lets the rest through, and recovers by itself", async () => {
+  it("refuses growth while all disks are nearly full, lets the rest through, and recovers by itself", async () => {
     const cluster = await TestCluster.of(3, SEED);
     const leader = await cluster.ready();
     const follower = cluster.follower();
-    cluster.member(leader.raftId).diskLow = true;
+    for (const member of cluster.members.values()) member.diskLow = true;
+    await cluster.world.pass(1_000);
     for (const at of [leader, follower]) {
       const rejected = await cluster.world.settled(at.propose(storeKey("z")));
       assert.equal(rejected.error?.code, ErrorCode.DISK_FULL);
@@ -71,6 +72,18 @@ describe("replica, fitness to lead and time", () => {
     cluster.member(leader.raftId).diskLow = false;
     assert.equal((await cluster.world.settled(follower.propose(storeKey("z")))).error, undefined);
     await cluster.world.until("the leader has it too", () => versionOf(leader, "z") === 1);
+  });
+
+  it("has callers try again while a member with space is about to lead", async () => {
+    const cluster = await TestCluster.of(3, SEED);
+    const leader = await cluster.ready();
+    await cluster.world.pass(1_000);
+    cluster.member(leader.raftId).diskLow = true;
+    for (const at of [leader, cluster.follower()])
+      assert.equal(
+        (await cluster.world.settled(at.propose(storeKey("z")))).error?.code,
+        ErrorCode.OVERLOADED,
+      );
   });
 
   it("hands over from a nearly full disk, also to a member with fewer links, and is not handed back to", async () => {

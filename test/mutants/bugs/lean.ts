@@ -42,7 +42,9 @@ export const LEAN_BUGS = {
   leadershipGoesBackAndForth: {
     rule: "succession",
     breaks: "two members hand leadership to each other for as long as large packets do not reach the third",
-    patches: [["replica/succession.js", "reports.movedInTerm !== 0 &&", "false &&"]],
+    patches: [
+      ["replica/succession.js", "hasMoved || heardReports(member).some(({ moved }) => moved)", "false"],
+    ],
   },
   lateOpenEndsSession: {
     rule: "P1",

@@ -20,6 +20,19 @@ function peerOf({ nodes }: LeanWorld, node: LeanNode, prng: Prng): LeanNode {
   return prng.pick(nodes.filter((other) => other !== node));
 }
 
+/** Keeps a log disk nearly full, until the returned function is called. */
+function fillDisk({ sim }: LeanWorld, node: LeanNode): () => void {
+  const { space } = node.disk;
+  let isFull = true;
+  const fill = () => {
+    if (!isFull) return space.empty();
+    space.fill(LEFT_BYTES);
+    sim.after(REFILL_US, fill);
+  };
+  fill();
+  return () => (isFull = false);
+}
+
 export const FAULTS = {
   oneDirection: (world, node, forUs, prng) => {
     const peer = peerOf(world, node, prng);
@@ -47,16 +60,12 @@ export const FAULTS = {
     peers.wrongMtu.add(node.id);
     outages.begin("large packets dropped", [node], forUs, () => peers.wrongMtu.delete(node.id));
   },
-  fullDisk: ({ outages, sim }, node, forUs) => {
-    const { space } = node.disk;
-    let isFull = true;
-    const fill = () => {
-      if (!isFull) return space.empty();
-      space.fill(LEFT_BYTES);
-      sim.after(REFILL_US, fill);
-    };
-    fill();
-    outages.begin("log disk nearly full", [node], forUs, () => (isFull = false));
+  fullDisk: (world, node, forUs) => {
+    world.outages.begin("log disk nearly full", [node], forUs, fillDisk(world, node));
+    // Clients get DISK_FULL only while no member has space. That fault never lasts.
+    if (forUs > 0 && world.sim.seeds.stream("all disks full").chance(0.5))
+      for (const other of world.nodes.filter((each) => each !== node))
+        world.outages.begin("other log disk nearly full", [], forUs, fillDisk(world, other));
   },
   slowMount: ({ outages, fences }, node, forUs) => {
     fences.delayUs.set(node, 40_000);
