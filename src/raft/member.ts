@@ -79,6 +79,10 @@ export class Member implements RaftMember {
     forgetLeader(this.core);
   }
 
+  stepDown(): void {
+    if (this.core.role === "leader") this.core.becomeFollower(this.core.term, NONE);
+  }
+
   holdBack(held: boolean): void {
     this.core.heldBack = held;
   }

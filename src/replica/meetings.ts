@@ -108,7 +108,8 @@ export function muted({ met }: Member): boolean {
 
 /** At each tick: whether this member may stand for election. */
 export function lookWhetherToStand(member: Member): void {
-  member.raft.holdBack(member.comparison.wrong !== "" || muted(member) || waitsForInitialMembers(member));
+  const isUnfit = member.comparison.wrong !== "" || member.reports.resignedRounds > 0;
+  member.raft.holdBack(isUnfit || muted(member) || waitsForInitialMembers(member));
 }
 
 /** Why this member takes no part yet, in words; empty when it does. */

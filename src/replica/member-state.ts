@@ -165,6 +165,10 @@ export class Reports {
   calmRounds = 0;
   /** The term in which it last gave leadership to a member with more links; zero once that is known to have helped. */
   movedInTerm = 0;
+  /** The commit index when it last thought of such a move, if an entry was uncommitted then. */
+  waitedAtCommit: number | null = null;
+  /** For so many more rounds it stands for no election, because it could not commit as the leader. */
+  resignedRounds = 0;
 }
 
 /** One peer. Each count is of the rounds of reports, in a row, in which its condition held. */

@@ -13,6 +13,8 @@ import { DISK_STALL_MS, heardReports, isSlowDisk, LASTING_ROUNDS, ownReport } fr
 const RETRY_ROUNDS = 3;
 /** A move has helped once all members have kept up for so many rounds. */
 const HELPED_ROUNDS = 8;
+/** Time for several elections among the others. */
+const RESIGNED_ROUNDS = 12;
 const HANDOVER_RETRY_MS = 100;
 
 /** The living voter that ranks highest, and among equals has most of the log; zero for none. */
@@ -67,6 +69,7 @@ export function lackOfSpace(member: Member): v1.IErrorDetail {
 export function successionReason(member: Member): string | null {
   const { reports, role } = member;
   if (reports.calmRounds >= HELPED_ROUNDS) reports.movedInTerm = 0;
+  if (reports.resignedRounds > 0) reports.resignedRounds--;
   const successor = role.isLeader ? bestSuccessor(member) : 0;
   reports.outrankedRounds = advantageOf(member, successor) > 0 ? reports.outrankedRounds + 1 : 0;
   if (reports.outrankedRounds <= LASTING_ROUNDS) return null;
@@ -74,12 +77,24 @@ export function successionReason(member: Member): string | null {
   if (member.deps.diskLow()) return "its disk is nearly full";
   const diskMs = ownReport(member).diskMs ?? 0;
   if (isSlowDisk(member, diskMs)) return `a write to the log takes ${diskMs} ms`;
+  // A transfer needs a successor with the whole log. If this member's entries reach nobody, only an election helps.
+  const { term, commit, lastIndex } = member.raft.status();
+  if (reports.waitedAtCommit === commit) return resign(member);
+  reports.waitedAtCommit = commit < lastIndex ? commit : null;
   // The next leader would begin the fence again, while the sessions of that node wait.
   if ([...member.machine.nodes()].some(({ fencing }) => fencing)) return null;
   // A link that drops large packets fails only at the leader, so each leader would find that another member has more links.
-  const { term } = member.raft.status();
   const hasMoved = reports.movedInTerm !== 0 && reports.movedInTerm !== term;
   if (hasMoved || heardReports(member).some(({ moved }) => moved)) return null;
   reports.movedInTerm = term;
   return `${nameOf(member, successor)} reaches more members`;
+}
+
+function resign({ raft, reports, elections, log }: Member): null {
+  elections.cause = "its entries reach no majority";
+  log.warn({ reason: elections.cause }, "stepping down");
+  reports.resignedRounds = RESIGNED_ROUNDS;
+  reports.waitedAtCommit = null;
+  raft.stepDown();
+  return null;
 }

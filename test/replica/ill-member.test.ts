@@ -124,6 +124,17 @@ describe("a member that cannot follow the log", () => {
     assert.ok((loaded.cluster.leader?.leader().term ?? Infinity) <= loaded.firstTerm + 2);
   });
 
+  it("steps down as the leader if its entries reach nobody, and one follower hears its heartbeats", async () => {
+    const cluster = await TestCluster.of(3, 1, {}, createStateMachine);
+    const ill = await cluster.ready();
+    const deaf = cluster.follower().raftId;
+    await cluster.world.pass(2_000);
+    cluster.network.copies = (from, to, frame) =>
+      from === ill.raftId && (to === deaf || sizeOf(frame) > 1_400) ? 0 : 1;
+    void ill.propose({ storeKey: { key: "load", state: Buffer.alloc(ENTRY_BYTES) } });
+    await cluster.world.until("another member leads", () => (cluster.leader ?? ill) !== ill, 10_000);
+  });
+
   it("loses it behind a slow link although all event loops have stalled before, and keeps it while they do", async () => {
     const loaded = await LoadedCluster.start();
     loaded.throttle(10_000);
