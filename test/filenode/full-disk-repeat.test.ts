@@ -89,6 +89,15 @@ describe("a call whose answer was lost, repeated while the leader's disk is full
     assert.deepEqual(await held(), [20]);
   });
 
+  it("gets DISK_FULL again if that response was lost too, although the disk has space by then", async () => {
+    const request = alice.requestId();
+    disk.full = true;
+    await alice.refused(ErrorCode.DISK_FULL, lock(10), { request, replay: true });
+    disk.full = false;
+    await alice.refused(ErrorCode.DISK_FULL, lock(10), { request, replay: true });
+    assert.deepEqual(await held(), []);
+  });
+
   it("that waits for a lock stays open until that is granted", async () => {
     const bob = await TestClient.make(2).open(n1);
     const his = await bob.openFile("file", { createGuid: new Uint8Array(16).fill(9) });

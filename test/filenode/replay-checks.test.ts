@@ -132,6 +132,18 @@ describe("a replay of a call by path", () => {
       });
     });
 
+  it("is told that the directory is not empty if a file is created and kept open there after its listing", async () => {
+    const world = new World();
+    world.init();
+    const other = await TestClient.make(2).open(await world.start("n2"));
+    await other.must({ makeDirectory: { share, path: "d" } });
+    const faults = async (operation: string, path: string, phase: string) => {
+      if (operation === "list" && path === "d" && phase === "after") await other.openFile("d/x");
+    };
+    const client = await TestClient.make(1).open(await world.start("n1", { faults }));
+    await client.refused(ErrorCode.DIRECTORY_NOT_EMPTY, { remove: { share, path: "d", directory: true } });
+  });
+
   it("renames a directory although its target goes while it is checked", async () => {
     const client = await withVanishingDirectory(new PosixClient(1));
     await client.must({ rename: { share, path: "e", targetPath: "d", replace: true } });

@@ -335,7 +335,17 @@ export async function executeOnce(
     );
   } catch (thrown) {
     const error = HoldfastError.from(thrown);
-    if (!asked || error.code !== ErrorCode.DISK_FULL || (call.request?.sequence ?? 0) === 0) throw error;
+    if (!asked || (call.request?.sequence ?? 0) === 0) throw error;
+    // An earlier replay has used the id up, and its client did not get the response.
+    if (error.code === ErrorCode.REQUEST_MISMATCH && (await useUp(core, call)))
+      throw new HoldfastError(
+        ErrorCode.DISK_FULL,
+        "the leader's disk was nearly full when the call was made",
+        {
+          next: "make the call again, with a new sequence number",
+        },
+      );
+    if (error.code !== ErrorCode.DISK_FULL) throw error;
     if (await useUp(core, call)) throw error;
     const result = await stored(core, call, error);
     take(result);
@@ -344,7 +354,7 @@ export async function executeOnce(
 }
 
 /**
- * Consumes the request id with a no-op that needs no free space. True if it was unused: no copy of the call
+ * Consumes the request id with a no-op that needs no free space. True if no call has used it: no copy of the call
  * that is still in flight can use it now. False: the call is committed.
  */
 async function useUp(core: NodeCore, call: Call): Promise<boolean> {

@@ -18,6 +18,7 @@ import { labelsOfNew } from "./posix-change.js";
 import { stagedFiles } from "./staged-files.js";
 import { MAKES_DIRECTORY, needPuts, stagedId } from "./put.js";
 import { fileOfStream, isRemoved } from "../../wire/paths.js";
+import { hasOpenFilesBelow } from "../../wire/stored-texts.js";
 import { atPath } from "../files/locate.js";
 import { quoted } from "../../wire/shell.js";
 import { checkStillRemovable, isKeptByReadOnly, labelsFor } from "./modes.js";
@@ -252,8 +253,9 @@ async function posixTargetOf(
  * handle.
  */
 export function removeCall(core: NodeCore, call: Call, request: v1.IRemoveRequest): Promise<Reply> {
+  let found = { share: "", path: "" };
   return byPath(core, call, request, DELETES, async (resolved) => {
-    const { share, path, stat } = resolved;
+    const { share, path, stat } = (found = resolved);
     const there = await existing(core, call, path, stat);
     if (there !== null) await checkMayGo(resolved, there, request.directory ?? false);
     return {
@@ -263,8 +265,15 @@ export function removeCall(core: NodeCore, call: Call, request: v1.IRemoveReques
       fileId: there?.fileId ?? "",
       directory: request.directory ?? false,
     };
+  }).catch((error: unknown) => {
+    // Another client has created a file there since the listing, and has it open.
+    const isFilled = hasOpenFilesBelow(HoldfastError.from(error), found.share, found.path);
+    throw isFilled ? notEmpty(found.path) : error;
   });
 }
+
+const notEmpty = (path: string) =>
+  new HoldfastError(ErrorCode.DIRECTORY_NOT_EMPTY, `${path}: the directory is not empty`);
 
 type Place = Pick<Resolved, "vfs" | "share" | "path" | "permissions">;
 
@@ -277,7 +286,7 @@ function checkMayGo(
   return checkRemovable({ vfs, share, path, permissions }, stat, directory).catch((error: unknown) => {
     if (permissions === null || HoldfastError.from(error).code !== ErrorCode.DIRECTORY_NOT_EMPTY)
       throw errorOfListing(path, error);
-    throw new HoldfastError(ErrorCode.DIRECTORY_NOT_EMPTY, `${path}: the directory is not empty`);
+    throw notEmpty(path);
   });
 }
 
