@@ -1,4 +1,5 @@
 import { type ClientNetwork, connectOver, type Session } from "../../../src/client/index.js";
+import { addressOf } from "../../../src/testing/cluster-world/cluster-node.js";
 import type { MemoryInode } from "../../../src/testing/memory/memory-share.js";
 import { type SimProcess, Violation } from "../../../src/testing/sim/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
@@ -35,7 +36,7 @@ export class Names {
     const connect = async (): Promise<Session> => {
       const session = await whenSpace(world, () =>
         connectOver(posix ? withPosixSessions(network) : network, process.runtime(), {
-          nodes: prng.shuffle(world.addresses),
+          nodes: prng.shuffle(world.nodes.map(({ id }) => addressOf(id))),
           identity: `host ${number}`,
           deadlineMs: TIMEOUT_MS,
           sessionTimeoutMs: TIMEOUT_MS,
