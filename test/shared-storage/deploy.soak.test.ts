@@ -159,7 +159,9 @@ describe("holdfast deploy on a cluster of the latest release, under writing clie
     );
     const said = await deploy(`--host n1 --ceph-admin root@${n2.address}`);
     assert.match(said, /admin key is used on root@10\.77\.0\.2,/);
-    await must(n1, "cmp fence.keyring /etc/holdfast/fence.keyring");
+    // Ceph prints the caps of a key only when it has not just created it.
+    const keyIn = (file: string) => must(n1, `grep -w key ${file}`);
+    assert.equal(await keyIn("/etc/holdfast/fence.keyring"), await keyIn("fence.keyring"));
     assert.match(await deploy("--host n2 --tune-storage"), /ceph config set mon /);
     assert.match(await must(n2, "ceph config dump"), /^mon /m);
   });
