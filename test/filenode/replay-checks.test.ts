@@ -144,6 +144,25 @@ describe("a replay of a call by path", () => {
     await client.refused(ErrorCode.DIRECTORY_NOT_EMPTY, { remove: { share, path: "d", directory: true } });
   });
 
+  it("is not reported as undone by a node that has lost its lease while it asked the log", async () => {
+    const world = new World();
+    world.init();
+    const coordinator = world.coordinator.client();
+    const node = await world.start("n1", {
+      coordinator: {
+        execute: (...command) => coordinator.execute(...command),
+        watch: (...watch) => coordinator.watch(...watch),
+        query(query, deadlineMs) {
+          if (query.slot) node.lease.giveUp();
+          return coordinator.query(query, deadlineMs);
+        },
+      },
+    });
+    const client = await TestClient.make(1).open(node);
+    const { error, resolve } = await client.ask({ resolve: { request: client.requestId() } });
+    assert.deepEqual([!!error, resolve ?? null], [true, null]);
+  });
+
   it("renames a directory although its target goes while it is checked", async () => {
     const client = await withVanishingDirectory(new PosixClient(1));
     await client.must({ rename: { share, path: "e", targetPath: "d", replace: true } });

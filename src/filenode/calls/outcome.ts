@@ -20,6 +20,7 @@ export async function resolveCall(core: NodeCore, call: Call, request: v1.IResol
     const change =
       (await pendingDeleteOf(core, call, request.share ?? "", request.path)) ??
       (await lastChangeOf(core, call.session, request.share ?? "", request.path));
+    core.admit(call.session);
     return { resolve: { known: change !== null, change } };
   }
   if (!asked) throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, "resolve names no request id");
@@ -28,6 +29,8 @@ export async function resolveCall(core: NodeCore, call: Call, request: v1.IResol
     call.deadlineMs,
   );
   if (reply.error) throw HoldfastError.fromDetail(reply.error);
+  // The session may have moved while the query waited, and only its owner may say that a call was not done.
+  core.admit(call.session);
   const slot = reply.slots?.[0];
   if (!slot || slot.sequence !== asked.sequence) return { resolve: { known: false } };
   if (slot.underWay) return { resolve: { known: true, underWay: true } };
