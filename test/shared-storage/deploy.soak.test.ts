@@ -163,7 +163,7 @@ describe("holdfast deploy on a cluster of the latest release, under writing clie
     const keyIn = (file: string) => must(n1, `grep -w key ${file}`);
     assert.equal(await keyIn("/etc/holdfast/fence.keyring"), await keyIn("fence.keyring"));
     assert.match(await deploy("--host n2 --tune-storage"), /ceph config set mon /);
-    assert.match(await must(n2, "ceph config dump"), /^mon /m);
+    assert.match(await must(n2, "ceph config dump"), /^ *mon +advanced +mon_election_timeout /m);
   });
 
   it("has lost no acknowledged write", async () => {
