@@ -241,6 +241,15 @@ function mayBeDenied(state: State, call: FileCall): boolean {
   return paths.some((path) => inodeAt(state, path)?.kind === "special");
 }
 
+/** Those sessions do not see a special file, so they remove no tree that has one. */
+function hasUnseenEntry(state: State, call: FileCall): boolean {
+  const isUnseen = (name: string) => inodeAt(state, name)?.kind === "special";
+  return (
+    call.op === "remove" &&
+    Object.keys(state.names).some((name) => isBelow(name, call.path) && isUnseen(name))
+  );
+}
+
 export const fileSystemModel: SequentialModel<State, FileCall, FileResult> = {
   initial: { names: {}, handles: {}, inodes: {} },
   step(state, call, result) {
@@ -251,7 +260,11 @@ export const fileSystemModel: SequentialModel<State, FileCall, FileResult> = {
     const { error } = result;
     if (error === undefined)
       return !Array.isArray(outcome) && outcome.value === result.value ? outcome.state : null;
-    const reasons = Array.isArray(outcome) ? outcome : [];
+    const reasons: Reason[] = Array.isArray(outcome)
+      ? outcome
+      : hasUnseenEntry(state, call)
+        ? ["notEmpty"]
+        : [];
     const codes: string[] = [...ALWAYS_POSSIBLE, ...reasons.flatMap((reason) => REASONS[reason])];
     return codes.includes(error) || (error === "ACCESS_DENIED" && mayBeDenied(state, call)) ? state : null;
   },
