@@ -153,7 +153,10 @@ class CephFence implements StorageFence {
       // The MDS's own entries expire after an hour. An MDS that is not active has not loaded its sessions.
       const ranks = await this.ranksOf(location);
       const areActive = ranks.length > 0 && ranks.every(({ mds }) => mds.state === "up:active");
-      return areActive && !(await this.hasSession(id, ranks));
+      if (!areActive || (await this.hasSession(id, ranks))) return false;
+      // The question goes to a rank, so the successor of an MDS that has died may have answered it.
+      const now = await this.ranksOf(location);
+      return ranks.every(({ mds }) => now.some((rank) => rank.mds.gid === mds.gid));
     },
     // It does not extend an entry of the MDS: that needs a moment without one, in which old writes could land.
     evict: async (identity: string): Promise<void> => {

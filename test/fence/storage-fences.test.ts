@@ -42,17 +42,19 @@ describe("the fence for CephFS", () => {
   /** Client 41 has a session at the ranks of file system 1. The MDS of file system 2 fails each command. */
   function setup({ ranks = [0], refuses = /^$/, mayBlocklist = true, mdsBlocklists = true } = {}) {
     const ceph = { ranks, sessions: new Set(ranks), untilMs: 0, lateLooks: 2, monitor: "10.0.0.9" };
+    const mds = { gid: 4_000, isReplacedWhenAsked: false };
     const mdsmap = (name: string, up: number[]) => ({
       fs_name: name,
-      up: Object.fromEntries(up.map((rank) => [`mds_${rank}`, 4_000 + rank])),
+      up: Object.fromEntries(up.map((rank) => [`mds_${rank}`, mds.gid + rank])),
       info: Object.fromEntries(
         up.map((rank) => [
-          `gid_${4_000 + rank}`,
-          { gid: 4_000 + rank, name, state: "up:active", addr: "10.0.0.9:6800/1" },
+          `gid_${mds.gid + rank}`,
+          { gid: mds.gid + rank, name, state: "up:active", addr: "10.0.0.9:6800/1" },
         ]),
       ),
     });
     const atRank = (rank: number, command: string): unknown => {
+      if (mds.isReplacedWhenAsked) mds.gid += 100;
       if (command.startsWith("config get")) return { [command.split(" ")[2] ?? ""]: "true" };
       if (command === "client evict id=41") {
         if (!ceph.sessions.delete(rank)) throw new Error("Error ESRCH: no hosts match");
@@ -84,7 +86,7 @@ describe("the fence for CephFS", () => {
     const { run } = program((words) => JSON.stringify(respond(words)));
     const read = async (_path: string, name: string) => (name === "ceph.client_id" ? "client41" : "f1");
     const years = () => Math.round((ceph.untilMs - Date.now()) / (365 * 86_400_000));
-    return { ceph, years, fence: cephFence({ user: "u" }, run, 10_000, read) };
+    return { ceph, mds, years, fence: cephFence({ user: "u" }, run, 10_000, read) };
   }
 
   it("blocklists for years, and waits until each rank of the mount's file system has ended the session", async () => {
@@ -95,6 +97,15 @@ describe("the fence for CephFS", () => {
     ceph.sessions.add(1);
     for (let attempt = 0; attempt < 2; attempt++) assert.equal(await fence.evict([IDENTITY]), "client.41");
     assert.deepEqual([years(), ceph.sessions.size], [10, 0]);
+  });
+
+  it("takes its own mount for evicted without a session, but not by the word of an MDS that is taking over", async () => {
+    const { ceph, mds, fence } = setup();
+    assert.equal(await fence.ownClients?.isEvicted(IDENTITY), false);
+    ceph.sessions.clear();
+    assert.equal(await fence.ownClients?.isEvicted(IDENTITY), true);
+    mds.isReplacedWhenAsked = true;
+    assert.equal(await fence.ownClients?.isEvicted(IDENTITY), false);
   });
 
   it("needs no MDS while the mount's file system has none", async () => {
