@@ -96,8 +96,8 @@ export interface RaftMember {
   /** Begins an election without waiting for the timeout; with leases, not while a lease may rest on this member's promise. */
   campaign(): void;
   forgetLeader(): void;
-  /** A leader becomes a follower of its term, as it does when it has lost its quorum. */
-  stepDown(): void;
+  /** A leader becomes a follower of its term, as it does when it has lost its quorum. A program's own member may lack this. */
+  stepDown?(): void;
   /** While held back this member never stands for election, whatever the reason; it votes and follows like any other. */
   holdBack(held: boolean): void;
   /** At a leader: the peer gets the state as a snapshot, though the log would do. */

@@ -95,6 +95,6 @@ function resign({ raft, reports, elections, log }: Member): null {
   log.warn({ reason: elections.cause }, "stepping down");
   reports.resignedRounds = RESIGNED_ROUNDS;
   reports.waitedAtCommit = null;
-  raft.stepDown();
+  raft.stepDown?.();
   return null;
 }
