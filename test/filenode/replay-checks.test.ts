@@ -163,6 +163,29 @@ describe("a replay of a call by path", () => {
     assert.deepEqual([!!error, resolve ?? null], [true, null]);
   });
 
+  it("ends when its client only asks for the outcome, although the intent was committed after the deadline", async () => {
+    const world = new World();
+    world.init();
+    const coordinator = world.coordinator.client();
+    const node = await world.start("n1", {
+      coordinator: {
+        query: (...query) => coordinator.query(...query),
+        watch: (...watch) => coordinator.watch(...watch),
+        async execute(command, deadlineMs, take) {
+          if (!command.beginEffect) return coordinator.execute(command, deadlineMs, take);
+          await coordinator.execute(command);
+          return { error: { code: ErrorCode.OUTCOME_UNKNOWN, message: "the deadline has passed" } };
+        },
+      },
+    });
+    const client = await TestClient.make(1).open(node);
+    const request = client.requestId();
+    await client.refused(ErrorCode.OUTCOME_UNKNOWN, { makeDirectory: { share, path: "d" } }, { request });
+    await client.must({ resolve: { request } });
+    await quiet();
+    assert.ok(!(await client.must({ resolve: { request } })).resolve?.underWay);
+  });
+
   it("renames a directory although its target goes while it is checked", async () => {
     const client = await withVanishingDirectory(new PosixClient(1));
     await client.must({ rename: { share, path: "e", targetPath: "d", replace: true } });

@@ -5,6 +5,7 @@ import { sameBytes } from "../../wire/same-bytes.js";
 import type { NodeCore } from "../core.js";
 import { resolve, resolveShare } from "../resolve.js";
 import { effectReply } from "../effects/outcome.js";
+import { endEffect } from "../effects/runs.js";
 import type { OwnedSession } from "../sessions/sessions.js";
 import type { Call, Reply } from "./call.js";
 import { openReply } from "./open-reply.js";
@@ -33,13 +34,32 @@ export async function resolveCall(core: NodeCore, call: Call, request: v1.IResol
   core.admit(call.session);
   const slot = reply.slots?.[0];
   if (!slot || slot.sequence !== asked.sequence) return { resolve: { known: false } };
-  if (slot.underWay) return { resolve: { known: true, underWay: true } };
+  if (slot.underWay) {
+    if (call.session.attempts.get(asked.slot ?? 0)?.running === 0)
+      await endAbandoned(core, call, slot.result);
+    return { resolve: { known: true, underWay: true } };
+  }
   // Reset by a transient rejection: it was not done, and may be retried.
   if (!slot.result?.length) return { resolve: { known: false } };
   const result = v1.CommandResult.decode(slot.result);
   await grantHolds(core, call.session, result);
   core.admit(call.session);
   return { resolve: { known: true, response: responseOf(core, result) } };
+}
+
+/**
+ * The intent of an effect can be committed after its call's deadline. No attempt performs it then, and a client that has given the
+ * call up sends no replay, so the effect would block its names for as long as the session lasts.
+ */
+async function endAbandoned(core: NodeCore, { session }: Call, stored?: Uint8Array | null): Promise<void> {
+  const { open, effect, close } = v1.CommandResult.decode(stored ?? new Uint8Array(0));
+  const id = (open ?? effect ?? close)?.effect?.id;
+  const { effects } = await core.options.coordinator.query({
+    stale: true,
+    effects: { sessionId: session.id },
+  });
+  core.admit(session);
+  for (const pending of effects ?? []) if (pending.id === id) void endEffect(core, pending);
 }
 
 /** Waits for the I/O at this node that the grant's own response waits for (lock.ts, open.ts). */
