@@ -233,8 +233,9 @@ function perform(state: State, call: FileCall): Success | Reason[] {
   }
 }
 
-/** Sessions that are not POSIX neither replace an open file nor move a directory above one, and reject the name of a special file. */
+/** Sessions that are not POSIX neither replace an open file nor move or remove a tree with one, and reject the name of a special file. */
 function mayBeDenied(state: State, call: FileCall): boolean {
+  if (call.op === "remove" && call.what === "tree" && hasEntries(state, call.path)) return true;
   if (call.op === "rename" && !call.posix && (call.to in state.names || hasEntries(state, call.path)))
     return true;
   const paths = [...("path" in call ? [call.path] : []), ...("to" in call ? [call.to] : [])];
