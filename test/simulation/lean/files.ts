@@ -84,6 +84,8 @@ export class Journal extends SharedFile {
   readonly name = "journal";
   private serial = 0;
   private readonly acknowledged = new Map<string, number>();
+  /** The offsets of all writes. A kill can tear a write, so the next record may begin within it, and its replay covers a part of that. */
+  private readonly written = new Set<number>();
 
   async append(handle: Handle): Promise<void> {
     const value = `a${++this.serial}`;
@@ -103,6 +105,7 @@ export class Journal extends SharedFile {
   async writeAtEnd(handle: Handle): Promise<void> {
     const offset = this.stored.length;
     const value = `w${offset}`;
+    this.written.add(offset);
     const written = handle.write(offset, recordOf(value)).then(() => offset);
     this.acknowledge(value, await unless(ErrorCode.FILE_LOCK_CONFLICT, written));
   }
@@ -131,7 +134,9 @@ export class Journal extends SharedFile {
     const { stored, acknowledged } = this;
     for (const [value, offset] of acknowledged) {
       const found = stored.slice(offset, offset + RECORD).trim();
-      if (found !== value && found !== `w${offset}`)
+      const isKept = (byte: number, i: number) =>
+        stored.charCodeAt(offset + i) === byte || this.isFromWrite(stored, offset + i);
+      if (!recordOf(value).every(isKept))
         throw new Violation(
           "acknowledged write lost",
           `the journal has ${JSON.stringify(found)} at ${offset}, not "${value}"`,
@@ -143,6 +148,10 @@ export class Journal extends SharedFile {
           "exactly once",
           `the journal has "${value}" at ${index}, where no append was acknowledged`,
         );
+  }
+
+  private isFromWrite(stored: string, position: number): boolean {
+    return [...this.written].some((at) => recordOf(`w${at}`)[position - at] === stored.charCodeAt(position));
   }
 }
 
