@@ -13,8 +13,8 @@ const part = (command: string, only: string, sections = [only]): Benchmark => ({
   settings: { ONLY: only },
 });
 
-/** What the README quotes, the comparison with the release before, and the sizing. */
-export const OF_EACH_RELEASE: readonly Benchmark[] = [
+/** Each release measures all of them. */
+export const BENCHMARKS: readonly Benchmark[] = [
   part("peers/main.js", "files,nfs,failover", ["peers-files", "peers-nfs", "peers-failover"]),
   { sections: ["peers-same-hosts"], command: "peers/main.js", settings: { ONLY: "same-hosts", KILLS: "1" } },
   part("peers/main.js", "reclaim", ["peers-reclaim", "peers-mount"]),
@@ -22,10 +22,6 @@ export const OF_EACH_RELEASE: readonly Benchmark[] = [
   { sections: ["addresses"], command: "virtual-ips.js" },
   part("clients.js", "cost", ["cost", "derived"]),
   part("clients.js", "clients"),
-];
-
-export const BENCHMARKS: readonly Benchmark[] = [
-  ...OF_EACH_RELEASE,
   {
     sections: ["failover"],
     command: "failover/main.js",

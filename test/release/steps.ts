@@ -1,5 +1,5 @@
 /** The steps of a release, and which of them a later run repeats. */
-import { OF_EACH_RELEASE } from "../../bench/benchmarks.js";
+import { BENCHMARKS } from "../../bench/benchmarks.js";
 import { recordOf, ROOT } from "../compat/declarations.js";
 import type { Job } from "../runner/plan.js";
 import { recordingOf } from "../upgrade/recorded.js";
@@ -41,7 +41,7 @@ function stepsOf({ build, commit }: Candidate, progress: Progress): Step[] {
     { name: `CI of ${build}`, commands: [[".ci/run"]], seconds: 60 * 60 },
     { name: `new seeds for ${build}`, commands: [["make", "test-soak", "MINUTES=20"]], seconds: 20 * 60 },
   ];
-  const figures = OF_EACH_RELEASE.map(
+  const figures = BENCHMARKS.map(
     ({ sections }): Step => ({
       name: `figures ${sections.join(",")}`,
       commands: [["make", "figures", `ONLY=${sections.join(",")}`]],
