@@ -147,7 +147,6 @@ export class CallBook implements CallTaker, QueueOwner {
       if (!hasToAsk(call) || !changesFiles(call.spec.body)) continue;
       const requestId = this.#idText(call);
       const error = neverKnown(requestId);
-      call.slot?.confirm();
       this.outcomes.settle(requestId, outcomeOf(error));
       this.#settle(call, error);
     }
@@ -161,7 +160,8 @@ export class CallBook implements CallTaker, QueueOwner {
     const { id, requestId } = call;
     const context: v1.ICallContext = { channelSequence: this.channelSequence };
     if (call.uncertain || call.repeated) context.replay = true;
-    if (call.abandoned || elsewhere) return { id, context, resolve: { request: requestId } };
+    if (call.abandoned || elsewhere)
+      return { id, context, resolve: { request: requestId, abandon: call.abandoned } };
     if (requestId !== null) context.request = requestId;
     const left = call.deadlineAtMs - this.#runtime.clock.monotonicMs();
     return copyOf(body, {
@@ -181,7 +181,6 @@ export class CallBook implements CallTaker, QueueOwner {
     else {
       this.#unwellSinceMs = null;
       this.#owner.answered();
-      call.slot?.confirm();
       this.#settle(call, response);
     }
     this.queue.pump();
@@ -223,8 +222,6 @@ export class CallBook implements CallTaker, QueueOwner {
         return this.#elsewhere(call, error, error.code === ErrorCode.STOPPING);
       case "reclaim":
         return void this.#reclaim(call, error);
-      case "sequence":
-        return call.slot?.fallBack() ? this.queue.again(call) : void this.#settle(call, error);
       case "settle":
         return this.#mismatched(call, error) ? this.queue.again(call) : void this.#settle(call, error);
     }
@@ -234,7 +231,6 @@ export class CallBook implements CallTaker, QueueOwner {
   #mismatched(call: Call, error: HoldfastError): boolean {
     if (error.code !== ErrorCode.REQUEST_MISMATCH || call.slot === null || call.uncertain) return false;
     if (call.abandoned || ++call.mismatches > 3) return false;
-    call.slot.confirm();
     call.slot.advance();
     return true;
   }
@@ -351,7 +347,6 @@ export class CallBook implements CallTaker, QueueOwner {
     if (!reply.known)
       return void (this.#isElsewhere(call) ? this.#transplant(call) : this.#settle(call, null));
     if (reply.response?.error) return void this.#settle(call, HoldfastError.fromDetail(reply.response.error));
-    call.slot?.confirm();
     this.#settle(call, reply.response ?? {});
   }
 

@@ -9,9 +9,8 @@ import { ErrorCode } from "../wire/errors.js";
  * - `again-new`: the call was rejected for the moment; asked again later under a new id.
  * - `elsewhere`: this node is the wrong one: find the right one, then send again under the same id.
  * - `reclaim`: the handle's volatile id may be out of date: reconnect the handle once, then send again.
- * - `sequence`: the slot's number is in doubt: see `Slot.fallBack`.
  */
-export type Reaction = "settle" | "again" | "again-new" | "elsewhere" | "reclaim" | "sequence";
+export type Reaction = "settle" | "again" | "again-new" | "elsewhere" | "reclaim";
 
 const REACTIONS = new Map<ErrorCode, Reaction>([
   [ErrorCode.NOT_LEADER, "again"],
@@ -23,6 +22,8 @@ const REACTIONS = new Map<ErrorCode, Reaction>([
   [ErrorCode.OUTCOME_UNKNOWN, "again"],
   [ErrorCode.SERVER_UNAVAILABLE, "again"],
   [ErrorCode.SHARE_UNAVAILABLE, "again"],
+  // The slot's previous call is still in flight.
+  [ErrorCode.SEQUENCE_MISORDERED, "again"],
   [ErrorCode.FILE_NOT_AVAILABLE, "again-new"],
   [ErrorCode.NOT_OWNER, "elsewhere"],
   [ErrorCode.STALE_EPOCH, "elsewhere"],
@@ -32,7 +33,6 @@ const REACTIONS = new Map<ErrorCode, Reaction>([
   [ErrorCode.USER_SESSION_DELETED, "elsewhere"],
   [ErrorCode.UNKNOWN_SESSION, "elsewhere"],
   [ErrorCode.FILE_CLOSED, "reclaim"],
-  [ErrorCode.SEQUENCE_MISORDERED, "sequence"],
 ]);
 
 /** The library's reaction to an error answer of a call. */

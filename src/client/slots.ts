@@ -8,32 +8,14 @@ export class Slot {
   readonly index: number;
   /** Of the present or latest call; 0 before the first. */
   sequence = 0;
-  /** Every number up to here is known to be used up. */
-  #confirmed = 0;
 
   constructor(index: number) {
     this.index = index;
   }
 
-  /** Takes the number for a new call. */
+  /** Takes the number for a new call. The cluster accepts a gap, so it need not have seen the one before. */
   advance(): void {
     this.sequence += 1;
-  }
-
-  /** The call under `sequence` was answered with what it did, so the number is used up. */
-  confirm(): void {
-    this.#confirmed = this.sequence;
-  }
-
-  /**
-   * SEQUENCE_MISORDERED: the number is neither the last nor the next one. Errors decided before the log use up no number,
-   * and from outside the two kinds look alike, so the one below is tried, down to the last that is known to be used up.
-   * False when there is none left, and the response stands.
-   */
-  fallBack(): boolean {
-    if (this.sequence - 1 <= this.#confirmed) return false;
-    this.sequence -= 1;
-    return true;
   }
 }
 

@@ -173,6 +173,8 @@ const FEATURES = {
   revokedOwners: 13,
   /** A pending delete keeps its client when it is handed to another handle. */
   deleters: 13,
+  /** A cancel uses up the request id of a call that was set back. */
+  usedUpIds: 13,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

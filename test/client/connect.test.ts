@@ -180,21 +180,7 @@ describe("client: slots", () => {
     for (let i = 1; i <= 3; i++) {
       slot.advance();
       assert.equal(slot.sequence, i);
-      slot.confirm();
     }
-    assert.equal(slot.fallBack(), false, "nothing is in doubt");
-  });
-
-  it("falls back over numbers in doubt, and no further", () => {
-    const slot = new Slot(0);
-    slot.advance();
-    slot.confirm();
-    slot.advance();
-    slot.advance();
-    assert.equal(slot.fallBack(), true);
-    assert.equal(slot.sequence, 2);
-    assert.equal(slot.fallBack(), false);
-    assert.equal(slot.sequence, 2);
   });
 
   it("gives blocking calls half of the slots", () => {

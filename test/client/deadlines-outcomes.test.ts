@@ -89,8 +89,20 @@ describe(`client: deadlines and outcomes (SEED=${SEED})`, () => {
     failover(cluster, "n2", 100);
     const outcome = await world.settle(session.resolve(requestId));
     assert.equal(outcome.kind, "not-done");
+    assert.equal(cluster.requests("resolve").at(-1)?.request.resolve?.abandon, true);
     for (let i = 0; i < 20; i++) await world.settle(handle.append(text("y")));
     assert.equal(Buffer.from(cluster.files.get("a") ?? []).toString(), "y".repeat(20));
+  });
+
+  it("keeps its request id while the slot's previous call is in flight", async () => {
+    const { world, cluster, handle } = await opened();
+    const previous = { sequence: 99, digest: "", reply: {} };
+    cluster.slots.set(0, previous);
+    world.runtime.scheduler.after(200, () => (previous.sequence = 1));
+    await world.settle(handle.append(text("x")));
+    const ids = cluster.requests("write").map(({ request }) => request.context?.request?.sequence);
+    assert.ok(ids.length > 1);
+    assert.deepEqual([...new Set(ids)], [2]);
   });
 
   it("stops asking at the asker's own deadline", async () => {

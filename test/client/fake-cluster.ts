@@ -200,10 +200,10 @@ export class FakeNode {
     const digest = digestOf(request);
     if (id.sequence === slot.sequence)
       return slot.digest === digest ? slot.reply : reject(ErrorCode.REQUEST_MISMATCH, "other arguments");
-    if (id.sequence !== slot.sequence + 1)
+    if ((id.sequence ?? 0) < slot.sequence)
       return reject(ErrorCode.SEQUENCE_MISORDERED, `last is ${slot.sequence}`);
     const reply = perform();
-    this.cluster.slots.set(id.slot ?? 0, { sequence: id.sequence, digest, reply });
+    this.cluster.slots.set(id.slot ?? 0, { sequence: id.sequence ?? 0, digest, reply });
     return reply;
   }
 

@@ -59,6 +59,33 @@ describe("copies of one request (semantics.md B8)", () => {
     assert.notEqual(await node.vfs.stat(at.path), null);
   });
 
+  it("have no effect once their client has abandoned the call", async () => {
+    await createJob();
+    let release = () => {};
+    held = new Promise((resolve) => (release = resolve));
+    const request = client.requestId();
+    const slow = client.refused(ErrorCode.REQUEST_MISMATCH, { remove: at }, { request });
+    await quiet();
+    for (const time of ["first", "second"])
+      assert.equal((await client.must({ resolve: { request, abandon: true } })).resolve?.known, false, time);
+    release();
+    await slow;
+    assert.notEqual(await node.vfs.stat(at.path), null);
+  });
+
+  it("keep their response if the client abandons the call too late", async () => {
+    const request = client.requestId();
+    await client.must({ makeDirectory: at }, { request });
+    const { resolve } = await client.must({ resolve: { request, abandon: true } });
+    assert.deepEqual([resolve?.known, resolve?.response?.error ?? null], [true, null]);
+  });
+
+  it("may still be sent after a resolve that only asks", async () => {
+    const request = client.requestId();
+    assert.equal((await client.must({ resolve: { request } })).resolve?.known, false);
+    await client.must({ makeDirectory: at }, { request });
+  });
+
   it("are not rejected while another of them may still succeed", async () => {
     let release = () => {};
     held = new Promise((resolve) => (release = resolve));

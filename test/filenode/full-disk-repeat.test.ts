@@ -147,17 +147,16 @@ describe("a call whose answer was lost, repeated while the leader's disk is full
     assert.deepEqual(again.open?.handle, first.open?.handle);
   });
 
-  // Cluster seed 11090007: it was answered as done, with nothing in the response.
-  it("that was set back to run again stays open, too", async () => {
+  it("that was set back to run again is refused for good", async () => {
     const request = alice.requestId();
     const options = alice.openRequest("second");
     disk.effectsFail = true;
     await alice.refused(ErrorCode.FILE_NOT_AVAILABLE, options, { request });
     disk.effectsFail = false;
     disk.full = true;
-    await alice.refused(ErrorCode.OUTCOME_UNKNOWN, options, { request, replay: true });
+    await alice.refused(ErrorCode.DISK_FULL, options, { request, replay: true });
     disk.full = false;
-    const done = await alice.must(options, { request, replay: true });
-    assert.ok(done.open?.handle);
+    await alice.refused(ErrorCode.REQUEST_MISMATCH, options, { request });
+    assert.ok((await alice.must(options, { request: alice.requestId() })).open?.handle);
   });
 });

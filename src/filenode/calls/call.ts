@@ -357,8 +357,8 @@ export async function executeOnce(
  * Consumes the request id with a no-op that needs no free space. True if no call has used it: no copy of the call
  * that is still in flight can use it now. False: the call is committed.
  */
-async function useUp(core: NodeCore, call: Call): Promise<boolean> {
-  const cancelPending = { fence: call.session.fence(), request: call.request, pendingId: 0 };
+export async function useUp(core: NodeCore, call: Call, request = call.request): Promise<boolean> {
+  const cancelPending = { fence: call.session.fence(), request, pendingId: 0 };
   const { error } = await core.options.coordinator.execute({ cancelPending }, call.deadlineMs);
   if (error?.code === ErrorCode.REQUEST_MISMATCH) return false;
   if (error && error.code !== ErrorCode.NO_CHANGE) throw HoldfastError.fromDetail(error);
@@ -367,7 +367,7 @@ async function useUp(core: NodeCore, call: Call): Promise<boolean> {
 
 /**
  * The cached response, where it equals the state's response to the replay. Not so for a call that is in
- * flight, one that was reset to run again, or an open: on another connection its replay resumes the handle
+ * flight, one that was reset to run again before cluster version 13, or an open: on another connection its replay resumes the handle
  * (semantics.md B2, B6), which would otherwise not protect its file. These stay undecided until there is free
  * space.
  */

@@ -7,7 +7,7 @@ import { resolve, resolveShare } from "../resolve.js";
 import { effectReply } from "../effects/outcome.js";
 import { endEffect } from "../effects/runs.js";
 import type { OwnedSession } from "../sessions/sessions.js";
-import type { Call, Reply } from "./call.js";
+import { type Call, type Reply, useUp } from "./call.js";
 import { openReply } from "./open-reply.js";
 import { LeaseBit } from "../../wire/lease-state.js";
 
@@ -25,6 +25,7 @@ export async function resolveCall(core: NodeCore, call: Call, request: v1.IResol
     return { resolve: { known: change !== null, change } };
   }
   if (!asked) throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, "resolve names no request id");
+  if (request.abandon && (await abandon(core, call, asked))) return { resolve: { known: false } };
   const reply = await core.options.coordinator.query(
     { slot: { sessionId: call.session.id, slot: asked.slot ?? 0 } },
     call.deadlineMs,
@@ -45,6 +46,17 @@ export async function resolveCall(core: NodeCore, call: Call, request: v1.IResol
   await grantHolds(core, call.session, result);
   core.admit(call.session);
   return { resolve: { known: true, response: responseOf(core, result) } };
+}
+
+/** True: the call was not done, and no copy of it that is still in flight can do it. */
+async function abandon(core: NodeCore, call: Call, request: v1.IRequestId): Promise<boolean> {
+  try {
+    return await useUp(core, call, request);
+  } catch (error) {
+    // Another call has the slot.
+    if (HoldfastError.from(error).code === ErrorCode.SEQUENCE_MISORDERED) return false;
+    throw error;
+  }
 }
 
 /**

@@ -68,7 +68,8 @@ export function lockPrepared(tx: Tx, command: Decoded<v1.ILockPrepared>): v1.ICo
 
 /**
  * Cancels a parked call of this session: its response is CANCELLED, for good. One whose caller has only gone may be asked for
- * again under its request id. A call that is done already is not changed.
+ * again under its request id. A call that is done already is not changed. Without a parked call, the command only uses up its
+ * request id, also that of a call that was set back.
  */
 export function cancelPending(tx: Tx, command: Decoded<v1.ICancelPending>): v1.ICommandResult {
   const session = enterSession(tx, command.fence, { whileFrozen: true, whileTakenOver: true });
@@ -90,5 +91,6 @@ export function cancelPending(tx: Tx, command: Decoded<v1.ICancelPending>): v1.I
       finishPending(tx, pending, response);
       return {};
     },
+    session.r.posix || tx.has("usedUpIds"),
   );
 }

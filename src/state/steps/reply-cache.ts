@@ -46,6 +46,8 @@ export function onceOnly(
   request: Decoded<v1.IRequestId> | null,
   identity: () => Uint8Array,
   run: (digest: Id) => v1.ICommandResult,
+  // A client that knows files by id sends a call that was set back with the path that its file has now.
+  replacesSetBack = session.r.posix,
 ): v1.ICommandResult {
   const sequence = request?.sequence ?? 0;
   if (sequence === 0) return run("");
@@ -57,8 +59,7 @@ export function onceOnly(
   const slot = session.slots?.get(number);
   if (slot !== undefined && sequence <= slot.sequence) {
     if (sequence < slot.sequence) return misordered(number, sequence, slot);
-    // A client that knows files by id sends a call that was set back with the path that its file has now.
-    const mayDiffer = session.r.posix && !slot.underWay && slot.result === null;
+    const mayDiffer = replacesSetBack && !slot.underWay && slot.result === null;
     if (slot.digest !== digest && !mayDiffer) return mismatch(session, number, sequence);
     if (slot.underWay || slot.result !== null) return repeat(tx, slot);
   } else if (slot?.underWay) {
