@@ -1,7 +1,7 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { SharedRuns } from "../../runtime/shared-runs.js";
-import type { Vfs, VfsFile } from "../../vfs/api.js";
+import type { Vfs } from "../../vfs/api.js";
 import { msOf } from "../effects/attributes.js";
 import { temporaryPathBeside, makeAsIn } from "../effects/birth.js";
 import {
@@ -20,6 +20,7 @@ import {
   type Workspace,
   workspaceAt,
 } from "../effects/workspace.js";
+import { interceptVfs } from "../../vfs/intercept.js";
 import { KernelGate } from "../../vfs/kernel-gate.js";
 import { EFFECTS_DIRECTORY } from "../../vfs/paths.js";
 import type { OwnedSession } from "../sessions/sessions.js";
@@ -60,7 +61,9 @@ export class Staging {
     let staged = this.open.get(key);
     if (staged === undefined) {
       const writeGate = this.core.writeGateOf(piece.share);
-      const opened = this.inWorkspace(session, vfs, piece, (there) => openStaged(there, piece.path, name));
+      const opened = this.inWorkspace(session, vfs, piece, (there) =>
+        makeStagedFile(there, piece.path, name),
+      ).then((there) => there.open(name, { write: true }));
       staged = opened.then((file) => new StagedFile(file, writeGate));
       this.open.set(key, staged);
       // Tried again with the next piece.
@@ -81,16 +84,17 @@ export class Staging {
     const name = stagedName(session.id, staged);
     const made = temporaryPathBeside(path, name);
     (session.stagedIn ??= new Set()).add(share);
-    await ensureEffectsDirectory(vfs);
+    const owned = this.whileOwned(session, vfs);
+    await ensureEffectsDirectory(owned);
     // Of an earlier try.
-    await removeTemporary(vfs, made);
+    await removeTemporary(owned, made);
     // The group and the access list are those of its new directory.
-    await vfs.copy(from.path, made, from.fileId);
-    await vfs.setAttributes(made, { readOnly: false, ...(mode !== undefined && { mode }) });
+    await owned.copy(from.path, made, from.fileId);
+    await owned.setAttributes(made, { readOnly: false, ...(mode !== undefined && { mode }) });
     try {
       await this.inWorkspace(session, vfs, { share, path, staged }, (there) => there.rename(made, name));
     } catch (error) {
-      await removeTemporary(vfs, made).catch(() => undefined);
+      await removeTemporary(owned, made).catch(() => undefined);
       throw error;
     }
   }
@@ -105,14 +109,13 @@ export class Staging {
     const key = `${share}:${name}`;
     let directory = this.directories.get(key);
     if (directory === undefined) {
-      const make = (there: Vfs) =>
-        makeStagedDirectory(there, path, name, requested.mode || 0o777).then(() => there);
+      const make = (there: Vfs) => makeStagedDirectory(there, path, name, requested.mode || 0o777);
       directory = { made: this.inWorkspace(session, vfs, { share, path, staged }, make), filling: new Set() };
       this.directories.set(key, directory);
       directory.made.catch(() => this.directories.delete(key));
     }
     (session.stagedIn ??= new Set()).add(share);
-    const there = await directory.made;
+    const there = this.whileOwned(session, await directory.made);
     const admit = () => this.core.admit(session);
     const few = new KernelGate(OPEN_AT_ONCE);
     const write = (file: v1.StagedFile) =>
@@ -131,12 +134,21 @@ export class Staging {
     await there.syncDirectory(name);
   }
 
-  private async inWorkspace<T>(
+  /** The next owner stages under the same names, so a step that comes after a stall of the storage would replace its content. */
+  private whileOwned(session: OwnedSession, vfs: Vfs): Vfs {
+    return interceptVfs(vfs, async ({ kind }, run) => {
+      if (kind === "change") this.core.admit(session);
+      return run();
+    });
+  }
+
+  /** Resolves with the share as that workspace sees it. It outlives the call, and so checks no ownership. */
+  private async inWorkspace(
     session: OwnedSession,
     vfs: Vfs,
     { share, path, staged }: Destination,
-    use: (there: Vfs) => Promise<T>,
-  ): Promise<T> {
+    make: (there: Vfs) => Promise<void>,
+  ): Promise<Vfs> {
     const known = this.core.workspacesIn(share);
     const input = stagedName(session.id, staged);
     const elsewhere = await this.stagedElsewhere(session, share, workspaceAt(vfs, known.home));
@@ -147,12 +159,14 @@ export class Staging {
       isNew: false,
       inherited: elsewhere.includes(input) ? [input] : [],
     };
-    return inWorkspace(vfs, work, known, (workspace) => {
-      if (workspace.top !== "") {
+    return inWorkspace(this.whileOwned(session, vfs), work, known, async ({ top, vfs: owned }) => {
+      const there = workspaceAt(vfs, top).vfs;
+      if (top !== "") {
         const places = this.visited.get(session.id) ?? new Map<string, Place>();
-        this.visited.set(session.id, places.set(`${share}:${workspace.top}`, { share, vfs: workspace.vfs }));
+        this.visited.set(session.id, places.set(`${share}:${top}`, { share, vfs: there }));
       }
-      return use(workspace.vfs);
+      await make(owned);
+      return there;
     });
   }
 
@@ -317,10 +331,8 @@ async function makeStagedDirectory(vfs: Vfs, path: string, name: string, mode: n
   await vfs.syncDirectory(EFFECTS_DIRECTORY);
 }
 
-async function openStaged(vfs: Vfs, path: string, name: string): Promise<VfsFile> {
+async function makeStagedFile(vfs: Vfs, path: string, name: string): Promise<void> {
   await ensureEffectsDirectory(vfs);
   await makeAsIn(vfs, path, name, "file");
-  const file = await vfs.open(name, { write: true });
   await vfs.syncDirectory(EFFECTS_DIRECTORY);
-  return file;
 }
