@@ -63,8 +63,10 @@ export class CoordinatorLink {
   #pause: Timer | null = null;
   #nextId = FIRST_ID;
   #closed = false;
-  /** The oldest call that waits, and since when it has been that at this node. */
-  #oldest = { id: 0, sinceMs: 0 };
+  /** The oldest call that waited at the last sweep. */
+  #oldestId = 0;
+  /** How long calls have waited at this node since it last answered the oldest. A call that expires is no progress. */
+  #stalledMs = 0;
   /** True once the cluster rejects late copies: then a call may be sent again while a node still has it. */
   leavesStalledNodes = false;
 
@@ -222,7 +224,7 @@ export class CoordinatorLink {
     this.#liveness = null;
     this.#endpoints.avoid(this.#address);
     this.#address = "";
-    this.#oldest.id = 0;
+    this.#stalledMs = 0;
     stream?.close(silent);
     for (const call of this.#waiting.values()) {
       if (call.sent) call.uncertain = true;
@@ -251,6 +253,7 @@ export class CoordinatorLink {
       if ((reactionTo(error.code) === "again" && !final) || error.code === ErrorCode.STOPPING)
         return this.#later(call, error);
     }
+    if (call.id === this.#oldestId) this.#stalledMs = 0;
     this.#waiting.delete(call.id);
     call.resolve({ response: message, uncertain: call.uncertain });
   }
@@ -272,16 +275,17 @@ export class CoordinatorLink {
       const nowMs = this.#runtime.clock.monotonicMs();
       for (const call of this.#waiting.values()) if (call.deadlineAtMs <= nowMs) this.#expire(call);
       if (this.#waiting.size > 0) this.#armSweep();
-      this.#checkProgress(nowMs);
+      this.#checkProgress();
     });
   }
 
   /** A node may respond to pings and forward heartbeats, and still commit nothing: it was removed, or its log disk hangs. */
-  #checkProgress(nowMs: number): void {
+  #checkProgress(): void {
     const [call] = this.#waiting.values();
     if (call === undefined || this.#stream === null || !this.leavesStalledNodes) return;
-    if (call.id !== this.#oldest.id) this.#oldest = { id: call.id, sinceMs: nowMs };
-    if (nowMs - this.#oldest.sinceMs >= STALLED_MS) this.#down(true);
+    this.#oldestId = call.id;
+    this.#stalledMs += SWEEP_MS;
+    if (this.#stalledMs >= STALLED_MS) this.#down(true);
   }
 
   #expire(call: Waiting): void {
