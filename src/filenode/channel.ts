@@ -226,11 +226,13 @@ export class Channel implements SessionChannel {
         ErrorCode.INVALID_ARGUMENT,
         "this stream has a session already; open another stream",
       );
+    // A protocol's retry may come long after its client has connected elsewhere.
+    if (this.closed) throw connectionGone();
     const { session, reconnected } = await this.sessionOf(request);
     if (this.taken !== null) connectedSession(this.core, session.id, this.taken.connection);
     if (this.closed) {
       this.disconnectTaken();
-      throw new HoldfastError(ErrorCode.CANCELLED, "the connection is gone");
+      throw connectionGone();
     }
     if (!request.bind) {
       session.channels.clear();
@@ -417,4 +419,8 @@ export class Channel implements SessionChannel {
 
 function hasLeft({ id }: OwnedSession): HoldfastError {
   return new HoldfastError(ErrorCode.NOT_OWNER, `session ${id} has left this node`);
+}
+
+function connectionGone(): HoldfastError {
+  return new HoldfastError(ErrorCode.CANCELLED, "the connection is gone");
 }

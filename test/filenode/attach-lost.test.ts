@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { filenodeLimits } from "../../src/filenode/options.js";
+import { ErrorCode } from "../../src/wire/errors.js";
 import type { v1 } from "../../src/wire/index.js";
 import { HeldCommands } from "./held-commands.js";
 import { quiet, TestClient, type TestNode, World } from "./world.js";
@@ -38,6 +39,17 @@ describe("a connection that breaks while its session is attached", () => {
     assert.ok((await opening).error);
     await quiet();
     assert.equal(connected(session?.id), false);
+  });
+
+  it("gets no further attempt, which would replace the session that its client has opened since", async () => {
+    const alice = TestClient.make(1);
+    const broken = n1.node.connect({ principal: alice.principal, address: "" }, () => {});
+    broken.close();
+    const { info } = await alice.open(n1);
+    const open = { clientGuid: alice.guid, protocolVersion: 1, previousSessionId: info.sessionId ?? 0 };
+    assert.equal((await broken.call({ attach: { open } })).error?.code, ErrorCode.CANCELLED);
+    await quiet();
+    assert.equal(connected(info.sessionId), true);
   });
 
   it("ends one that was just resumed", async () => {
