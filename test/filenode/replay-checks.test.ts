@@ -84,6 +84,8 @@ describe("a replay of a call by path", () => {
     link: (path) => ({ link: { share, path, targetPath: "target" } }),
     symlink: (path) => ({ symlink: { share, path, target: "anywhere" } }),
     mknod: (path) => ({ mknod: { share, path } }),
+    truncate: (path) => ({ setAttributes: { share, path, size: 5 } }),
+    put: (path) => put(path),
   };
 
   async function stage(isPosix: boolean) {
@@ -97,6 +99,22 @@ describe("a replay of a call by path", () => {
       ErrorCode[(await client.ask(asked, { replay, request })).error?.code ?? 0];
     return { vfs: node.vfs, client, ask };
   }
+
+  for (const [name, call] of Object.entries(CALLS))
+    it(`gets the response of a first attempt that was done, although all names are gone: ${name}`, async () => {
+      let done = 0;
+      for (const isPosix of [false, true])
+        for (const path of [...PATHS, "full/inside", "full/new"]) {
+          const { vfs, client, ask } = await stage(isPosix);
+          const request = client.requestId();
+          if ((await ask(call(path), false, request)) !== ErrorCode[0]) continue;
+          done++;
+          const { names } = await vfs.list("", "", 100, { posix: true });
+          for (const each of names) await vfs.rename(each, `${each}.old`);
+          assert.equal(await ask(call(path), true, request), ErrorCode[0], `${path}, POSIX: ${isPosix}`);
+        }
+      assert.ok(done > 0);
+    });
 
   for (const [name, call] of Object.entries(CALLS))
     it(`gets the response of a first attempt, if that never arrived: ${name}`, async () => {

@@ -134,6 +134,7 @@ const OWN_RESULT_CAUSES: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.FILE_IS_A_DIRECTORY,
   ErrorCode.NOT_A_DIRECTORY,
   ErrorCode.OBJECT_NAME_COLLISION,
+  ErrorCode.OBJECT_NAME_NOT_FOUND,
   ErrorCode.OBJECT_PATH_NOT_FOUND,
   ErrorCode.PRECONDITION_FAILED,
   ErrorCode.STALE_FILE_ID,
