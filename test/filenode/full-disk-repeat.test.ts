@@ -81,9 +81,7 @@ describe("a call whose answer was lost, repeated while the leader's disk is full
     // The first copy has been on its way all the time.
     await alice.refused(ErrorCode.REQUEST_MISMATCH, lock(10), { request });
     assert.deepEqual(await held(), []);
-    // Asked what became of it, the record does not say that it was done.
-    const said = await alice.must({ resolve: { request } });
-    assert.equal(ErrorCode[said.resolve?.response?.error?.code ?? 0], "NO_CHANGE");
+    assert.equal((await alice.must({ resolve: { request } })).resolve?.known, false);
     // Its client goes on with the number of the bucket that it has not used.
     await alice.must(lock(20), { request: alice.requestId() });
     assert.deepEqual(await held(), [20]);

@@ -43,6 +43,8 @@ export async function resolveCall(core: NodeCore, call: Call, request: v1.IResol
   // Reset by a transient rejection: it was not done, and may be retried.
   if (!slot.result?.length) return { resolve: { known: false } };
   const result = v1.CommandResult.decode(slot.result);
+  // The response of `useUp`, which is not the call's.
+  if (result.error?.code === ErrorCode.NO_CHANGE) return { resolve: { known: false } };
   await grantHolds(core, call.session, result);
   core.admit(call.session);
   return { resolve: { known: true, response: responseOf(core, result) } };
