@@ -155,9 +155,9 @@ for (const protection of ["modes", "acls"] as const)
 
     /** Returns what users may do beyond the old tree or the present one. */
     async function gainsBy(share: string, restore: () => Promise<unknown>): Promise<string[]> {
+      const fileOf = (path: string) => path.replace(/\/\.holdfast-streams\/.*/, "");
       const inodeOf = (path: string) =>
-        lstatSync(stored(share, path.replace(/\/\.holdfast-streams\/.*/, "")), { throwIfNoEntry: false })
-          ?.ino;
+        lstatSync(stored(share, fileOf(path)), { throwIfNoEntry: false })?.ino;
       const inodes = new Map(Object.keys(old).map((path) => [path, inodeOf(path)]));
       await restore();
       const after = await survey(stored(share), protection);
@@ -165,9 +165,11 @@ for (const protection of ["modes", "acls"] as const)
       assert.notEqual(restored.length, 0, "nothing was restored");
       return restored.flatMap((path) => {
         const [then, now] = [grantsIn(old[path]), grantsIn(present[path])];
-        // The right to delete also comes from the directory, which a restore leaves as it is.
+        // The right to delete also comes from the directory, which a restore leaves as it is. With ACLs it reaches the streams of
+        // a file that has one name, as the restored copy of a hard link has.
+        const deleters = protection === "acls" ? [...now, ...grantsIn(present[fileOf(path)])] : now;
         const isAllowed = (grant: string) =>
-          now.includes(grant) && (then.includes(grant) || grant.endsWith("delete"));
+          grant.endsWith("delete") ? deleters.includes(grant) : now.includes(grant) && then.includes(grant);
         return grantsIn(after[path]).flatMap((grant) => (isAllowed(grant) ? [] : `${path}: ${grant}`));
       });
     }
