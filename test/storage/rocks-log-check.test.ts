@@ -9,6 +9,7 @@ const SEED = seedOr(1);
 const LOGS = Number(process.env["LOGS"] ?? 100);
 const SPACE_BYTES = 100_000;
 const SECTOR_BYTES = 512;
+const BLOCK_BYTES = 32_768;
 
 interface Written {
   readonly file: number;
@@ -135,6 +136,26 @@ describe("the check of RocksDB's log", () => {
       cuts++;
     }
     assert(cuts > LOGS / 4, `${cuts} of ${LOGS} logs had a gap`);
+  });
+
+  it(`ends the log before a record that a full disk has cut, and that was then begun again (SEED=${SEED})`, () => {
+    const random = Prng.fromSeed(SEED);
+    const record = (sequence: number, bytes: number, synced: number, at: number) =>
+      recordBytes(batchBytes(sequence, random.bytes(bytes), synced), at);
+    for (const size of [200, 700, 1_500, 1_500, 5_000, 34_000]) {
+      const first = record(11, BLOCK_BYTES - 100 - random.below(SECTOR_BYTES * 2), 5, 0);
+      const start = first.length;
+      const whole = Buffer.concat([first, record(13, size, 6, start)]);
+      for (let cut = start - (start % SECTOR_BYTES) + SECTOR_BYTES; cut < whole.length; cut += SECTOR_BYTES)
+        for (const buffer of [start, BLOCK_BYTES + 7].filter((at) => at < cut))
+          for (const length of [whole.length, Infinity]) {
+            const bytes = Buffer.concat([whole.subarray(0, cut), whole.subarray(buffer)]).subarray(0, length);
+            // A tail of one byte can be right by chance.
+            if (bytes.subarray(0, whole.length).equals(whole)) continue;
+            const found = checkLog([{ name: "1.log", bytes }], { lastSequence: 10, acknowledged: 5 });
+            assert.deepEqual(found, { file: 0, at: start }, `from ${buffer}, cut at ${cut} of ${length}`);
+          }
+    }
   });
 
   it("refuses a log with a file missing before it", () => {

@@ -52,7 +52,7 @@ export function checkLog(files: readonly LogFile[], bounds: LogBounds): LogEnd |
           continue;
         }
       }
-      const why = damageAt(files, file, broken, synced, bounds.acknowledged);
+      const why = damageAt(files, { file, at }, broken, synced, bounds.acknowledged);
       return why === null ? { file, at } : { name, at: broken, why };
     }
   }
@@ -62,14 +62,14 @@ export function checkLog(files: readonly LogFile[], bounds: LogBounds): LogEnd |
 /** Why a crash cannot have left what stands at `broken`, behind synced batch `before`; null when it can. */
 function damageAt(
   files: readonly LogFile[],
-  file: number,
+  { file, at }: LogEnd,
   broken: number,
   before: number,
   acknowledged: number,
 ): string | null {
   const log = (files[file] as LogFile).bytes;
   const isMissing = typeof recordAt(log, broken) !== "number";
-  if (!isMissing && !isTorn(log, broken, findRecord(log, broken)?.start ?? null))
+  if (!isMissing && !isTorn(log, at, broken, findRecord(log, broken)?.start ?? null))
     return "a record was written whole and has changed";
   // One synced batch may have been in progress, the next one. Whatever was written behind it, or it itself when it was
   // acknowledged, was written after all before it was on the disk.

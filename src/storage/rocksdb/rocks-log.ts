@@ -80,20 +80,42 @@ export function contentEnd(log: Buffer): number {
 }
 
 /**
- * Whether a crash may have left the broken piece at `at`, with nothing good before `next`, or at all when that is null. What a crash keeps from the disk
- * reads as zeros, or the file ends there; a piece without such a gap was written whole and changed later. A write that
- * failed for want of space is begun again behind its first part.
+ * Whether a crash or a full disk may have left the broken piece at `at` of the record at `start`, with nothing good before `next`, or
+ * at all when that is null. What a crash keeps from the disk reads as zeros, or the file ends there; a piece without such a gap was
+ * written whole and changed later.
  */
-export function isTorn(log: Buffer, at: number, next: number | null): boolean {
+export function isTorn(log: Buffer, start: number, at: number, next: number | null): boolean {
   const to = next ?? contentEnd(log);
   const header = log.subarray(at, at + HEADER_BYTES);
   if (next === null && (at + HEADER_BYTES > to || at + HEADER_BYTES + header.readUInt16LE(4) > to))
     return true;
-  if (log.includes(header, at + 1)) return true;
+  if (log.includes(header, at + 1) || wasBegunAgain(log, start, at)) return true;
   for (let from = at; from < to; ) {
     const sectorEnd = Math.min(to, from - (from % SECTOR_BYTES) + SECTOR_BYTES);
     if (log.subarray(from, sectorEnd).every((byte) => byte === 0)) return true;
     from = sectorEnd;
   }
+  return false;
+}
+
+/**
+ * After a write has failed for want of space, RocksDB appends its whole buffer again behind the part that was written, and cuts the
+ * file to the length that it should have. The buffer begins with the record, or in a long one behind the header of a piece.
+ */
+function wasBegunAgain(log: Buffer, start: number, broken: number): boolean {
+  const buffers = [start];
+  for (let piece = nextPiece(start); piece <= broken; piece = blockAfter(piece))
+    buffers.push(piece + HEADER_BYTES);
+  const end = contentEnd(log);
+  const repeatsAt = (cut: number, buffer: number) => {
+    const again = log.subarray(cut, Math.min(end, 2 * cut - buffer));
+    return again.length > 0 && again.equals(log.subarray(buffer, buffer + again.length));
+  };
+  for (
+    let cut = Math.ceil(broken / SECTOR_BYTES) * SECTOR_BYTES;
+    cut < blockAfter(broken);
+    cut += SECTOR_BYTES
+  )
+    if (buffers.some((buffer) => repeatsAt(cut, buffer))) return true;
   return false;
 }

@@ -36,7 +36,7 @@ export function readManifest(log: Buffer): Manifest {
     const record = recordAt(log, at);
     if (typeof record === "number") {
       // A crash may tear the last change, which did not take place then.
-      if (findRecord(log, record) === null && isTorn(log, record, null)) break;
+      if (findRecord(log, record) === null && isTorn(log, at, record, null)) break;
       throw new RangeError(`it is not what was written at byte ${record}`);
     }
     applyChange(new FieldReader(record.payload), tables, numbers);
