@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../src/wire/errors.js";
+import { PosixCaller } from "./posix-caller.js";
 import { quiet, TestClient, type TestNode, World } from "./world.js";
 
 const at = { share: "demo", path: "job" };
@@ -57,6 +58,16 @@ describe("copies of one request (semantics.md B8)", () => {
     await client.refused(ErrorCode.OBJECT_NAME_COLLISION, { makeDirectory: at }, { request: second });
     await client.refused(ErrorCode.SEQUENCE_MISORDERED, { remove: at }, { request: first });
     assert.notEqual(await node.vfs.stat(at.path), null);
+  });
+
+  it("have no effect once one of them has met a FIFO, which is gone by then", async () => {
+    const posix = await PosixCaller.at(node, 2);
+    await posix.must({ mknod: at }, { request: posix.requestId() });
+    const [open, request] = [posix.openRequest(at.path), posix.requestId()];
+    await posix.refused(ErrorCode.INVALID_PARAMETER, open, { request });
+    await node.vfs.unlink(at.path);
+    await posix.refused(ErrorCode.INVALID_PARAMETER, open, { request });
+    assert.equal(await node.vfs.stat(at.path), null);
   });
 
   it("have no effect once their client has abandoned the call", async () => {

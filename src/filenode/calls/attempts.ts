@@ -15,12 +15,20 @@ const CHANGEABLE: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.DISK_FULL,
   ErrorCode.FILE_IS_A_DIRECTORY,
   ErrorCode.FILE_LOCK_CONFLICT,
+  // The name is that of a symbolic link, FIFO or socket.
+  ErrorCode.INVALID_PARAMETER,
   ErrorCode.NOT_A_DIRECTORY,
   ErrorCode.OBJECT_NAME_COLLISION,
   ErrorCode.OBJECT_NAME_NOT_FOUND,
   ErrorCode.OBJECT_PATH_NOT_FOUND,
   ErrorCode.PRECONDITION_FAILED,
+  ErrorCode.STALE_FILE_ID,
 ]);
+
+/** True if another attempt of the same call might not be rejected so. */
+export function isChangeable(error: unknown): error is HoldfastError {
+  return error instanceof HoldfastError && CHANGEABLE.has(error.code);
+}
 
 /** Runs an attempt of a call, so that all attempts under its request id agree on the outcome. */
 export function asAttempt(call: Call, run: () => Promise<Reply> | Reply): Promise<Reply> | Reply {
@@ -55,7 +63,7 @@ async function attempt(
   try {
     return await run();
   } catch (error) {
-    if (!(error instanceof HoldfastError) || !CHANGEABLE.has(error.code)) throw error;
+    if (!isChangeable(error)) throw error;
     if (slot.running > 1)
       throw new HoldfastError(ErrorCode.NOT_READY, "another attempt of the call is in flight", {
         retryAfterMs: 20,

@@ -7,6 +7,7 @@ import { resolve, resolveShare } from "../resolve.js";
 import { effectReply } from "../effects/outcome.js";
 import { endEffect } from "../effects/runs.js";
 import type { OwnedSession } from "../sessions/sessions.js";
+import { isChangeable } from "./attempts.js";
 import { type Call, type Reply, useUp } from "./call.js";
 import { openReply } from "./open-reply.js";
 import { LeaseBit } from "../../wire/lease-state.js";
@@ -128,23 +129,6 @@ export async function hasFirstAttempt(
   return false;
 }
 
-/** What the node's own checks say to names that a first attempt has changed, or that other clients have changed since. */
-const OWN_RESULT_CAUSES: ReadonlySet<ErrorCode> = new Set([
-  ErrorCode.ACCESS_DENIED,
-  ErrorCode.CANNOT_DELETE,
-  ErrorCode.DIRECTORY_NOT_EMPTY,
-  ErrorCode.FILE_IS_A_DIRECTORY,
-  ErrorCode.NOT_A_DIRECTORY,
-  ErrorCode.OBJECT_NAME_COLLISION,
-  ErrorCode.OBJECT_NAME_NOT_FOUND,
-  ErrorCode.OBJECT_PATH_NOT_FOUND,
-  ErrorCode.PRECONDITION_FAILED,
-  ErrorCode.STALE_FILE_ID,
-]);
-
-const mayBeOwnResult = (error: unknown) =>
-  error instanceof HoldfastError && OWN_RESULT_CAUSES.has(error.code);
-
 /**
  * A replay skips no check, since its first attempt may never have arrived. But a call that did arrive may be rejected for
  * its own result: then it gets the recorded response.
@@ -157,7 +141,7 @@ export async function recordedIfRejected(
   try {
     return await work();
   } catch (error) {
-    if (!mayBeOwnResult(error)) throw error;
+    if (!isChangeable(error)) throw error;
     const response = await firstResponseOf(core, call);
     if (!response || response.error) throw error;
     return response;
@@ -173,7 +157,7 @@ async function pendingDeleteOf(
 ): Promise<v1.INameChangeRecord | null> {
   const named = { share, path: asked, ignoreCase: true };
   const found = await resolve(core, call, named, { use: "write", access: 0, allowsStream: true }).catch(
-    (error: unknown) => (mayBeOwnResult(error) ? null : Promise.reject(error)),
+    (error: unknown) => (isChangeable(error) ? null : Promise.reject(error)),
   );
   if (!found?.stat) return null;
   const file = { share, path: found.path, deleterGuid: call.session.record.clientGuid ?? null };
