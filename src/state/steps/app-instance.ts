@@ -9,7 +9,7 @@ import type { PendingRow } from "../tables/records.js";
 import type { SessionRow } from "../tables/sessions.js";
 import { fail, type Tx } from "../tx.js";
 import { closeHandle } from "./closing.js";
-import { effectText } from "./effect-conflicts.js";
+import { effectBeforeOpen, effectText } from "./effect-conflicts.js";
 import { upNodes } from "./file-locks.js";
 import { tokenProblem } from "./file-tokens.js";
 import { byHandleId } from "./order.js";
@@ -36,7 +36,11 @@ export function takeOverApplication(tx: Tx, session: SessionRow, command: Decode
   const id = idOf(instance?.id);
   if (!instance || id === "") return null;
   const stale = tokenProblem(tx, command);
-  if (stale !== null) return { refuse: stale };
+  if (stale !== null) {
+    // A delete is acknowledged before its outcome is committed, and only that takes the token away.
+    const effect = effectBeforeOpen(tx, command);
+    return effect === null ? { refuse: stale } : { waitFor: effectText(effect), nodes: [] };
+  }
   const earlier = opensOfInstance(tx, session, command, id);
   for (const handle of earlier) {
     if (isNewer(instance, handle.extras?.appInstance ?? {})) continue;
