@@ -25,6 +25,9 @@ const CHANGEABLE: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.STALE_FILE_ID,
 ]);
 
+/** A client may repeat the call under its id: once the disk has space again, or with the path that its file has now. */
+const LEAVE_ID_FREE: ReadonlySet<ErrorCode> = new Set([ErrorCode.DISK_FULL, ErrorCode.STALE_FILE_ID]);
+
 /** True if another attempt of the same call might not be rejected so. */
 export function isChangeable(error: unknown): error is HoldfastError {
   return error instanceof HoldfastError && CHANGEABLE.has(error.code);
@@ -70,8 +73,7 @@ async function attempt(
       });
     const ranAlone = beganAlone && slot.begun === begun;
     if (ranAlone && (call.replay || !mayBeRepeat)) {
-      // A client may repeat the call under its id once the disk has space again.
-      if (error.code !== ErrorCode.DISK_FULL) slot.rejected = { sequence, error };
+      if (!LEAVE_ID_FREE.has(error.code)) slot.rejected = { sequence, error };
       throw error;
     }
   } finally {
