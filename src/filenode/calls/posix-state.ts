@@ -38,5 +38,6 @@ export async function setClientRecordCall(
   needFeature(core, "clientRecords", "records of clients");
   core.admit(session);
   await core.execute({ setClientRecord: { fence: session.fence(), record: record ?? null } }, deadlineMs);
+  core.admit(session);
   return { done: {} };
 }
