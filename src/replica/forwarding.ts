@@ -1,5 +1,6 @@
 import type { RaftId, Term } from "../raft/index.js";
 import type { v1 } from "../wire/index.js";
+import type { Rejection } from "./forward-filter.js";
 import { overloaded } from "./health.js";
 import { growsState } from "./log-record.js";
 import type { Member } from "./member.js";
@@ -59,21 +60,37 @@ export function forwardReceived(member: Member, from: RaftId, frame: v1.IForward
     number: (p.proposal as number | undefined) ?? 0,
     command: p.command ?? NO_BYTES,
   }));
-  if (!role.isLeader || term !== role.term) return reject(member, term, all, null, true);
-  const fresh = all.filter((p) => passed.filter.admit(p.from, p.boot, p.number));
+  if (!role.isLeader || term !== role.term) return refuse(member, term, all, null, true);
+  const fresh: Incoming[] = [];
+  for (const p of all) {
+    if (passed.filter.admit(p.from, p.boot, p.number)) fresh.push(p);
+    else repeatRejection(member, p);
+  }
   if (passed.incoming.length + fresh.length > config.pendingProposalsMax)
-    return reject(member, term, fresh, overloaded(config.name, passed.incoming.length));
+    return reject(member, fresh, overloaded(config.name, passed.incoming.length));
   const growth = member.deps.diskLow() ? fresh.filter((p) => growsState(p.command)) : [];
-  if (growth.length > 0) reject(member, term, growth, lackOfSpace(member));
+  if (growth.length > 0) reject(member, growth, lackOfSpace(member));
   passed.incoming.push(...(growth.length === 0 ? fresh : fresh.filter((p) => !growth.includes(p))));
 }
 
-/** Tells their origins that these are not taken. Without an error they may be passed on again. */
-export function reject(
+/** The leader does not take these after all. Without an error they may be passed on again. */
+export function reject(member: Member, incoming: readonly Incoming[], error: Rejection = null): void {
+  for (const p of incoming) member.passed.filter.rejected(p.from, p.boot, p.number, error);
+  refuse(member, member.role.term, incoming, error);
+}
+
+/** The log brings the response to a proposal that was taken. Nothing else brings a rejection that was lost. */
+function repeatRejection(member: Member, p: Incoming): void {
+  const rejection = member.passed.filter.rejectionOf(p.from, p.boot, p.number);
+  if (rejection !== undefined) refuse(member, member.role.term, [p], rejection);
+}
+
+/** Tells their origins that these are not taken. */
+function refuse(
   { transport }: Member,
   term: Term,
   incoming: readonly Incoming[],
-  error: v1.IErrorDetail | null = null,
+  error: Rejection = null,
   notLeading = false,
 ): void {
   const byOrigin = new Map<string, Incoming[]>();
@@ -104,5 +121,5 @@ export function forwardRefused(member: Member, rejected: v1.IForwardRefused): vo
 export function leadershipOver(member: Member, term: Term): void {
   const { incoming } = member.passed;
   member.passed = new Passed();
-  reject(member, term, incoming);
+  refuse(member, term, incoming);
 }

@@ -91,7 +91,7 @@ function append(member: Member, nowMs: number): void {
     at = end;
   }
   if (at < own.length) book.putBack(own.slice(at));
-  reject(member, role.term, others.slice(Math.max(0, at - own.length)));
+  reject(member, others.slice(Math.max(0, at - own.length)));
 }
 
 /** Log records of the commands `from` to `to`, where the own ones come before those of others. */

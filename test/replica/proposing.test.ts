@@ -10,6 +10,7 @@ import {
 } from "../../src/replica/forwarding.js";
 import type { Member } from "../../src/replica/member.js";
 import { proposeWaiting } from "../../src/replica/proposing.js";
+import { ErrorCode } from "../../src/wire/errors.js";
 import type { v1 } from "../../src/wire/index.js";
 import { bareMember } from "./bare-member.js";
 
@@ -170,5 +171,40 @@ describe("proposing: what is passed on", () => {
     origin.nowMs += 30;
     proposeWaiting(origin.member);
     assert.deepEqual(origin.passedOn(), [2]);
+  });
+
+  /** The leader gets the origin's forward, and what it responds is lost. Then the repeat arrives. */
+  function loseResponse(origin: Origin, leader: Origin, meanwhile: () => void): void {
+    origin.arrive();
+    forwardReceived(leader.member, origin.member.raftId, origin.sent[0]?.forward as v1.IForward);
+    proposeWaiting(leader.member);
+    assert.equal(leader.sent.splice(0).length, 1, "the rejection");
+    meanwhile();
+    origin.later();
+    carry(origin, leader);
+  }
+
+  it("goes out anew when the leader's refusal was lost with its link", () => {
+    const [origin, leader] = [new Origin(1, FOLLOWER), new Origin(3, LEADER)];
+    leader.takes = false;
+    loseResponse(origin, leader, () => (leader.takes = true));
+    assert.deepEqual(leader.rounds, [], "the rejected number stays rejected");
+    origin.sent.length = 0;
+    origin.nowMs += 30;
+    proposeWaiting(origin.member);
+    assert.deepEqual(origin.passedOn(), [2]);
+  });
+
+  it("gets the leader's error when the first rejection was lost with its link", () => {
+    const [origin, leader] = [new Origin(1, FOLLOWER), new Origin(3, LEADER)];
+    const { passed, config } = leader.member;
+    const waiting = { from: 2, boot: 1, number: 1, command: new Uint8Array(0) };
+    passed.incoming = Array.from({ length: config.pendingProposalsMax }, () => waiting);
+    passed.lastIndex = Number.MAX_SAFE_INTEGER;
+    loseResponse(origin, leader, () => (passed.incoming = []));
+    assert.deepEqual(
+      origin.answers.map(({ error }) => error?.code),
+      [ErrorCode.OVERLOADED],
+    );
   });
 });
