@@ -37,10 +37,13 @@ async function endNfsDelegation(core: NodeCore, call: Call, request: v1.ICloseRe
   needPosix(session, "an NFS delegation");
   needFeature(core, "nfsDelegations", "NFS delegations");
   const handleId = request.handle?.persistent ?? null;
-  if (request.freeRevoked)
+  if (request.freeRevoked) {
     await core.execute({ closeHandle: { fence: session.fence(), handleId, freeRevoked: true } });
-  // The close waits while the session is frozen, and so must not count as a call in flight.
-  else void handleClosing(core, { sessionId: session.id, handleId, text: "its client did not return it" });
+    core.admit(session);
+  } else {
+    // The close waits while the session is frozen, and so must not count as a call in flight.
+    void handleClosing(core, { sessionId: session.id, handleId, text: "its client did not return it" });
+  }
   return { close: {} };
 }
 

@@ -26,7 +26,10 @@ export async function resolveCall(core: NodeCore, call: Call, request: v1.IResol
     return { resolve: { known: change !== null, change } };
   }
   if (!asked) throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, "resolve names no request id");
-  if (request.abandon && (await abandon(core, call, asked))) return { resolve: { known: false } };
+  if (request.abandon && (await abandon(core, call, asked))) {
+    core.admit(call.session);
+    return { resolve: { known: false } };
+  }
   const reply = await core.options.coordinator.query(
     { slot: { sessionId: call.session.id, slot: asked.slot ?? 0 } },
     call.deadlineMs,
