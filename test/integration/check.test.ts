@@ -17,7 +17,7 @@ describe("holdfast check failover", function () {
 
   before(async () => {
     cluster = await TestCluster.start();
-    await until("all are well", 60_000, async () => (await cluster.cli("status")).code === 0);
+    await cluster.untilHealthy();
   });
   after(() => cluster?.destroy());
 

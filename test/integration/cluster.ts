@@ -255,6 +255,18 @@ export class TestCluster {
     return run(withDefaults(["--endpoints", this.endpoints, ...TIMEOUT_FLAGS], args));
   }
 
+  /** Waits until `status` exits with 0. The failure tells what it printed last, and how each node that is gone has ended. */
+  async untilHealthy(): Promise<void> {
+    await until("status finds the cluster healthy", STATE_WITHIN_MS, async () => {
+      const { code, stdout, stderr } = await this.cli("status");
+      if (code === 0) return true;
+      const lines = [stdout + stderr];
+      for (const [name, proc] of this.running)
+        if (!this.isRunning(name)) lines.push(`${name} has ended: ${JSON.stringify(await proc.ended)}`);
+      throw new Error(lines.join("\n"));
+    });
+  }
+
   /** The term, and which incarnation of each node is up. */
   private async standing(): Promise<string> {
     const addresses = this.nodes.filter(({ name }) => this.isRunning(name)).map(({ grpc }) => grpc);

@@ -161,6 +161,6 @@ describe("put and get of 200 MB while nodes die", function () {
   });
 
   it("leaves every node healthy", async () => {
-    await until("status is all well", 60_000, async () => (await cluster.cli("status")).code === 0);
+    await cluster.untilHealthy();
   });
 });

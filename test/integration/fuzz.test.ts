@@ -277,7 +277,7 @@ describe(`garbage at every RPC (SEED=${seed})`, function () {
   });
 
   it("is healthy afterwards: same processes, same handles, no session left, files as they were", async () => {
-    await until("all nodes are well", 60_000, async () => (await cluster.cli("status")).code === 0);
+    await cluster.untilHealthy();
     for (const { name } of cluster.nodes) assert.ok(cluster.isRunning(name), name);
     assert.equal(await handles(), handlesBefore);
     assert.equal(Buffer.from(await handle.read(0, 100)).toString(), "safe");
