@@ -1,6 +1,6 @@
 import type { Meter } from "../runtime/api.js";
 
-/** Of a busy node ten seconds, of an idle one half a minute. */
+/** Ten seconds of a busy node, and fifty of an idle one. */
 const TICKS = 500;
 
 /**

@@ -20,12 +20,14 @@ import { ERROR_DETAIL_TRAILER, fromServiceError } from "../../src/wire/grpc-erro
 import { v1 } from "../../src/wire/index.js";
 import { limits } from "../../src/wire/limits.js";
 import { services } from "../../src/wire/services.js";
+import { randomFrames, sendAtOnce } from "../rpc/http2-frames.js";
 import { TestCluster, until } from "./cluster.js";
 import { seedOr } from "../soak.js";
 
 const seed = seedOr(1);
 
 const RANDOM_PER_METHOD = 12;
+const RANDOM_CONNECTIONS = 500;
 /** Of a call that may end by its deadline: a stream that is taken, and says nothing. */
 const CALL_MS = 1_500;
 /** Of a call whose response is what is looked at: a mere bound. */
@@ -274,6 +276,13 @@ describe(`garbage at every RPC (SEED=${seed})`, function () {
       ),
     );
     http2.destroy();
+  });
+
+  it("survives random frames of HTTP/2 that arrive in one read", async () => {
+    const port = Number(cluster.node("n1").grpc.split(":")[1]);
+    const paths = methods.flatMap(({ path }) => [path, `${path}Unknown`]);
+    for (let i = 0; i < RANDOM_CONNECTIONS; i++) await sendAtOnce(port, randomFrames(random, paths));
+    assert.ok(cluster.isRunning("n1"), cluster.log("n1"));
   });
 
   it("is healthy afterwards: same processes, same handles, no session left, files as they were", async () => {

@@ -10,6 +10,7 @@ import { ERROR_DETAIL_TRAILER } from "../../src/wire/grpc-errors.js";
 import { v1 } from "../../src/wire/index.js";
 import { limits } from "../../src/wire/limits.js";
 import { services } from "../../src/wire/services.js";
+import { CANCEL, request, reset, sendAtOnce } from "./http2-frames.js";
 
 const UNARY = "/holdfast.v1.Coordinator/Execute";
 const STREAM = "/holdfast.v1.Coordinator/Stream";
@@ -35,6 +36,8 @@ const NOT_PROTOBUF = message(Buffer.from([0x0a, 0x7f, 0x01]));
 describe("calls that are refused before a handler sees them", () => {
   let server: GrpcServer;
   let session: ClientHttp2Session;
+  let port: number;
+  let handled = 0;
 
   before(async () => {
     const member = { name: "n1", raftId: 1, grpc: "127.0.0.1:0", http: "127.0.0.1:0" };
@@ -42,6 +45,7 @@ describe("calls that are refused before a handler sees them", () => {
     server = new GrpcServer(config);
     // Handlers that never answer: whatever does, it is not they.
     const silent = (call: { resume?(): void; on?(event: string, listener: () => void): void }) => {
+      handled += 1;
       call.on?.("error", () => undefined);
       call.resume?.();
     };
@@ -50,7 +54,7 @@ describe("calls that are refused before a handler sees them", () => {
       const handlers = Object.fromEntries(Object.keys(definition).map((method) => [method, silent]));
       server.add({ name, definition, handlers: handlers as unknown as UntypedServiceImplementation });
     }
-    const port = await server.listen();
+    port = await server.listen();
     session = connect(`http://127.0.0.1:${port}`);
     await once(session, "connect");
   });
@@ -145,6 +149,18 @@ describe("calls that are refused before a handler sees them", () => {
       assert.notEqual(end.next, "");
     }
   });
+
+  for (const [what, begun] of Object.entries({
+    "a call of an unknown method": request(1, "/x"),
+    "a request that is not gRPC": request(1, UNARY, { "content-type": "text/html" }),
+    "a stream": request(1, STREAM),
+  }))
+    it(`${what} that is cancelled within the first bytes of its connection`, async () => {
+      const before = handled;
+      await sendAtOnce(port, [begun, reset(1, CANCEL)]);
+      assert.equal((await rejected(UNARY, NOT_PROTOBUF)).code, ErrorCode.INVALID_ARGUMENT);
+      assert.equal(handled, before);
+    });
 
   it("leaves an answer alone that has a detail of its own, and one of another contract", async () => {
     const stream = session.request({

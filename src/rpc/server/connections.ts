@@ -94,7 +94,12 @@ export class Connections {
     this.open.add(session);
     session.setLocalWindowSize(WINDOW_BYTES);
     const caller = callerOf(session.socket as TLSSocket);
-    session.on("stream", (stream, headers) => this.onCall(stream, headers, caller));
+    session.on("stream", (stream, headers) => {
+      // What breaks a stream also closes it.
+      stream.on("error", () => undefined);
+      // The bytes that `sort` has put back are parsed at once, so they may have reset the stream already. A response would throw.
+      if (!stream.destroyed && !stream.closed) this.onCall(stream, headers, caller);
+    });
     const stopProbing = this.probe(session);
     session.on("close", () => {
       stopProbing();

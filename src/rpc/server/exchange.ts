@@ -108,8 +108,6 @@ export abstract class Exchange extends EventEmitter {
 
   begin(): void {
     const { stream, headers } = this;
-    // What breaks a stream also closes it.
-    stream.on("error", () => undefined);
     stream.on("close", () => {
       this.cancelled = !this.over;
       this.end();
@@ -256,7 +254,6 @@ export function unknownMethod(path: string): HoldfastError {
 
 /** Responds to a call of an unknown method, and to a request that is not gRPC. */
 export function rejectCall(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
-  stream.on("error", () => undefined);
   const error = unknownMethod(headers[":path"] ?? "");
   const isGrpc = headers["content-type"]?.startsWith("application/grpc");
   stream.respond(isGrpc ? { ...HEAD, ...trailers(toServiceError(error)) } : { ":status": 415 }, {
