@@ -113,12 +113,17 @@ export const remove: Operation = async (compound, args, result) => {
       // That rejection comes before the log, so the request id is still unused.
       send({ remove: at, expected }).catch((thrown: unknown) => {
         if (!hasCode(thrown, ErrorCode.FILE_IS_A_DIRECTORY)) throw thrown;
-        return send({ remove: { ...at, directory: true }, expected });
+        return send({ remove: { ...at, directory: true }, expected }).catch(delayIfReplaced);
       }),
     ),
   );
   writeChangeInfo(result, await changeInfoOf(compound, directory));
 };
+
+/** Another client has put a file in the directory's place meanwhile. REMOVE takes either kind, so the client's retry succeeds. */
+function delayIfReplaced(thrown: unknown): never {
+  throw hasCode(thrown, ErrorCode.NOT_A_DIRECTORY) ? new NfsError("DELAY") : thrown;
+}
 
 /** The saved filehandle, which has to be of the same share as the current one. */
 function sourceOf({ saved }: Compound, target: ShareFile): ShareFile {
