@@ -76,16 +76,16 @@ describe("a release", () => {
   it("checks each late fix with CI and new seeds, and keeps the other results", () => {
     run("a", undefined, 11);
     run("a", "main.js soak");
-    assert.equal(kindsOf(run("b", ".ci/run")), "soak .ci/run");
-    assert.equal(kindsOf(run("b")), ".ci/run MINUTES=20 figures record");
-    assert.equal(kindsOf(run("c")), ".ci/run MINUTES=20");
+    assert.equal(kindsOf(run("b", ".ci/run")), "soak MINUTES=20 .ci/run");
+    assert.equal(kindsOf(run("b")), ".ci/run figures record");
+    assert.equal(kindsOf(run("c")), "MINUTES=20 .ci/run");
   });
 
   it("replaces its fixtures on request, and removes the former ones before CI can replay them", () => {
     run("a");
     repeat("fixtures", progress());
     const lines = run("b");
-    assert.equal(kindsOf(lines), "rm .ci/run MINUTES=20 record");
+    assert.equal(kindsOf(lines), "rm MINUTES=20 .ci/run record");
     assert.match(lines.join("\n"), /^rm .*releases\/commit-a [^]*RELEASE=commit-b/);
   });
 
@@ -101,7 +101,7 @@ describe("a release", () => {
     assert.deepEqual(outcome, { is: "postponed", step: "figures release" });
     assert.equal(kindsOf(run("a", undefined, 31)), "figures record");
     assert.deepEqual(outcome, { is: "complete" });
-    assert.deepEqual(run("b", undefined, 59), []);
+    assert.equal(kindsOf(run("b", undefined, 59)), "MINUTES=20");
     assert.deepEqual(outcome, { is: "postponed", step: "CI of b" });
   });
 

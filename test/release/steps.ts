@@ -36,10 +36,10 @@ const SOAK = "soak";
 function stepsOf({ build, commit }: Candidate, progress: Progress): Step[] {
   const attempts = progress.attempts();
   const hasLateFix = Object.values(attempts).some((attempt) => attempt.build !== build);
-  // Their names have the build, so each further fix needs them again.
+  // Their names have the build, so each further fix needs them again. The seeds come first, since they take less time and fail more often.
   const checksOfFix: Step[] = [
-    { name: `CI of ${build}`, commands: [[".ci/run"]], seconds: 60 * 60 },
     { name: `new seeds for ${build}`, commands: [["make", "test-soak", "MINUTES=20"]], seconds: 20 * 60 },
+    { name: `CI of ${build}`, commands: [[".ci/run"]], seconds: 60 * 60 },
   ];
   const figures = BENCHMARKS.map(
     ({ sections }): Step => ({
