@@ -5,6 +5,7 @@ import type { MemoryOperation } from "../../../src/testing/memory/memory-vfs.js"
 import { fileError } from "../../../src/vfs/posix-errors.js";
 import { fromServiceError, toServiceError } from "../../../src/wire/grpc-errors.js";
 import { limits } from "../../../src/wire/limits.js";
+import { TestClient } from "../../filenode/world.js";
 import type { NfsTalker, OpenFile } from "./client.js";
 import * as ops from "./operations.js";
 import { NfsWorld, useNfs } from "./world.js";
@@ -135,3 +136,27 @@ for (const [limit, names] of Object.entries(TREES))
       assert.deepEqual(await statuses(), ["OK", "OK"]);
     });
   });
+
+describe("NFS: REMOVE", () => {
+  const at = useNfs();
+
+  it("is delayed if a file takes its directory's place meanwhile, and its retry removes the file", async () => {
+    const { a, world } = at;
+    const other = await TestClient.make(1).open(world.nodeOf("n3"));
+    await a.mkdir("d");
+    world.storageFaults = async (operation, path, phase) => {
+      if (operation !== "stat" || path !== "d" || phase !== "after") return;
+      world.storageFaults = () => {};
+      await other.must({ remove: { share: "demo", path: "d", directory: true } });
+      await other.must({ close: { handle: (await other.openFile("d")).handle ?? null } });
+    };
+    assert.equal(await a.statusOn(a.root, ops.remove("d")), "DELAY");
+    await a.on(a.root, ops.remove("d"));
+    assert.deepEqual(await a.list(), []);
+  });
+
+  it("is not delayed if the current filehandle is no directory", async () => {
+    const { a } = at;
+    assert.equal(await a.statusOn(await a.put("f", ""), ops.remove("d")), "NOTDIR");
+  });
+});
