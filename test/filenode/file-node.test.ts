@@ -393,6 +393,21 @@ describe("a file node", () => {
     assert.equal(await alice.read(again), "kept");
   });
 
+  it("keeps a reconnected handle open through a close under its former volatile id", async () => {
+    const open = await alice.openFile("f");
+    alice.hangUp();
+    await quiet();
+    assert.equal((await alice.resume(n1)).error ?? null, null);
+    const [late, request] = [{ close: { handle: open.handle ?? null } }, alice.requestId()];
+    await alice.refused(ErrorCode.FILE_CLOSED, late, { request });
+    const again = await alice.reconnect(open, "f");
+    await alice.refused(ErrorCode.FILE_CLOSED, late, { request, replay: true });
+    await alice.write(again, 0, "kept");
+    await alice.must({ close: { handle: again.handle ?? null } }, { request, replay: true });
+    // Once it is closed, each copy gets the stored response.
+    await alice.must(late, { request, replay: true });
+  });
+
   it("hands a session to its successor when the owner dies, with locks and data", async () => {
     const open = await alice.openFile("f");
     await alice.write(open, 0, "kept");

@@ -96,7 +96,11 @@ export function handleOf(session: OwnedSession, id: v1.IHandleId | null | undefi
     throw new HoldfastError(ErrorCode.NOT_READY, `${handle.path}: a close or a downgrade is in flight`, {
       retryAfterMs: 5,
     });
-  throw new HoldfastError(ErrorCode.FILE_CLOSED, "the handle is not open on this connection", {
+  throw notOnThisConnection();
+}
+
+export function notOnThisConnection(): HoldfastError {
+  return new HoldfastError(ErrorCode.FILE_CLOSED, "the handle is not open on this connection", {
     next: "reconnect it by its persistent id, or open the file again",
   });
 }
@@ -106,10 +110,18 @@ export function findHandle(
   session: OwnedSession,
   id: v1.IHandleId | null | undefined,
 ): OpenHandle | undefined {
+  const handle = findByPersistentId(session, id);
+  if (handle === undefined) return undefined;
+  return handle.record.volatileId !== id?.volatile && !session.record.posix ? undefined : handle;
+}
+
+/** The handle that is open at this node, whichever volatile id it has. */
+export function findByPersistentId(
+  session: OwnedSession,
+  id: v1.IHandleId | null | undefined,
+): OpenHandle | undefined {
   const handle = session.handles.get(idKey(id?.persistent));
-  if (handle === undefined || handle.closed) return undefined;
-  if (handle.record.volatileId !== id?.volatile && !session.record.posix) return undefined;
-  return handle;
+  return handle?.closed ? undefined : handle;
 }
 
 /**

@@ -9,7 +9,16 @@ import type { OpenHandle, Seen } from "../sessions/sessions.js";
 import { isSole, modeOf } from "../commit/policy.js";
 import { baseName } from "../../vfs/paths.js";
 import { closeLocally, noteWritten } from "../commit/local.js";
-import { type Call, executeToEnd, findHandle, needFeature, needPosix, type Reply } from "./call.js";
+import {
+  type Call,
+  executeToEnd,
+  findByPersistentId,
+  findHandle,
+  needFeature,
+  needPosix,
+  notOnThisConnection,
+  type Reply,
+} from "./call.js";
 import { flush } from "./io.js";
 import { recentStat, statOfHandle } from "./open-reply.js";
 
@@ -134,8 +143,9 @@ async function closeOnce(
       info = await infoOf(statOfHandle(core, handle, recent));
     }
     if (!handle.unmodified) noteWritten(core, handle);
-  } else if (call.request === null) {
-    throw new HoldfastError(ErrorCode.FILE_CLOSED, "the handle is not open on this connection");
+  } else if (call.request === null || findByPersistentId(call.session, request.handle) !== undefined) {
+    // The state knows no volatile id of a request, and would close a handle that was reconnected since, without the steps above.
+    throw notOnThisConnection();
   }
   const closeHandle = {
     fence: call.session.fence(),
