@@ -49,6 +49,12 @@ export class LeanLinks extends SimPeerNetwork {
     return this.wrongMtu.has(from) || this.wrongMtu.has(to) ? KEEPALIVE_US : 0;
   }
 
+  /** True while a connection between two of these members hangs. It does so until its keepalive, also if the MTU is right again. */
+  hasStuckLinkAmong(ids: readonly number[]): boolean {
+    const isStuck = (link: string) => this.world.sim.nowUs < (this.stuckUntilUs.get(link) ?? 0);
+    return ids.some((from) => ids.some((to) => isStuck(`${from}>${to}`)));
+  }
+
   /** What waits on the slow links, with its receiver. */
   private readonly queued = new Map<() => void, number>();
 

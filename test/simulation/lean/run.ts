@@ -172,7 +172,7 @@ class LeanRun {
     const stepsEnd = () => world.within(BOUND_US, "progress under faults", () => clients.unfinished());
     await stepsEnd();
     await world.within(BOUND_US, "progress under faults", () => this.unwillingHolder?.heldUp() ?? []);
-    if (world.peers.rates.size + world.peers.wrongMtu.size > 0) await this.leadershipSettles();
+    if (world.peers.rates.size + world.peers.wrongMtu.size > 0) await this.leadershipSettles(core);
     for (const { name } of prng.shuffle(clients.files)) {
       await world.pause(prng.below(SECOND_US));
       clients.burst(name, 5_000);
@@ -180,7 +180,7 @@ class LeanRun {
     }
   }
 
-  private async leadershipSettles(): Promise<void> {
+  private async leadershipSettles(core: readonly LeanNode[]): Promise<void> {
     const { world } = this;
     const leaders: (string | undefined)[] = [];
     for (
@@ -188,6 +188,8 @@ class LeanRun {
       world.sim.nowUs < untilUs;
       await world.pause(SECOND_US / 10)
     ) {
+      // The moves count once the core is well. With a link of it down, a leader rightly loses its majority.
+      if (world.peers.hasStuckLinkAmong(core.map(({ id }) => id))) continue;
       const leader = world.nodes.find(({ replica }) => replica === world.leader())?.name;
       if (leader !== undefined && leader !== leaders.at(-1)) leaders.push(leader);
     }
