@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Simulation } from "../../src/testing/sim/simulation.js";
+import { SimClock, SimProcess, Simulation } from "../../src/testing/sim/index.js";
 
 describe("virtual time", () => {
   it("runs events by time, and in the order of planning within one microsecond", () => {
@@ -15,6 +15,21 @@ describe("virtual time", () => {
     sim.runUntil(100);
     assert.deepEqual(order, ["a", "b", "c", "d"]);
     assert.equal(sim.nowUs, 100);
+  });
+
+  it("lets a timer cancel another that fell due during the same pause", () => {
+    const sim = new Simulation(1);
+    const process = new SimProcess(sim, new SimClock(sim, 1, 0), sim.seeds.stream("process"));
+    const { scheduler } = process.runtime();
+    const ran: string[] = [];
+    const cancelled = scheduler.after(2, () => ran.push("cancelled"));
+    scheduler.after(1, () => cancelled.cancel());
+    scheduler.after(3, () => ran.push("last"));
+    process.pause(true);
+    sim.runUntil(10_000);
+    process.pause(false);
+    sim.runUntil(20_000);
+    assert.deepEqual(ran, ["last"]);
   });
 
   it("keeps the order of a heap under thousands of random times", () => {

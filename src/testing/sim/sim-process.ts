@@ -48,8 +48,18 @@ export class SimProcess {
       scheduler: {
         after: (delayMs, run) => {
           // Rounded up: "after at least" must hold on this clock, or a deadline is looked at just before it, for ever.
-          const event = sim.after(Math.ceil(clock.virtualUs(delayMs)) + 1, this.bind(run));
-          return { cancel: () => event.cancel() };
+          const delayUs = Math.ceil(clock.virtualUs(delayMs)) + 1;
+          // A timer that fell due during a pause can still be cancelled, as in Node.js.
+          let isCancelled = false;
+          const event = sim.after(
+            delayUs,
+            this.bind(() => isCancelled || run()),
+          );
+          const cancel = () => {
+            isCancelled = true;
+            event.cancel();
+          };
+          return { cancel };
         },
         soon: (run) => void sim.after(1, this.bind(run)),
       },
