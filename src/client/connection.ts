@@ -224,7 +224,8 @@ export class Connection implements CallBookOwner, LinksOwner {
     this.calls.flow();
     if (this.silenceLimitMs > 0) this.pingNow();
     this.#links.widen(() => this.#resumeContext(this.#info ?? {}));
-    if (first) {
+    // The link that opened the session may have ended before it was ready.
+    if (first || this.#opened !== null) {
       this.#opened?.resolve();
       this.#opened = null;
       return;
@@ -362,6 +363,7 @@ export class Connection implements CallBookOwner, LinksOwner {
     });
     this.#owner.gone(gone);
     this.calls.end(gone);
+    this.#opened?.reject(gone);
     this.events.emit("lost", { error: gone });
   }
 

@@ -57,6 +57,39 @@ describe(`client: parallel connect (SEED=${SEED})`, () => {
     assert.ok(cluster.requests("ping").length > 1, "more than one node was asked");
   });
 
+  describe("whose stream ends right behind the response that opens the session", () => {
+    function cutShort() {
+      const { world, cluster } = make({ n1: "up" });
+      const { network } = cluster;
+      const dial = network.openFileStream.bind(network);
+      let isCut = false;
+      network.openFileStream = (to, timeoutMs, events) =>
+        dial(to, timeoutMs, {
+          onClosed: (reason) => events.onClosed(reason),
+          onMessage(message) {
+            events.onMessage(message);
+            if (!message.session || isCut) return;
+            isCut = true;
+            events.onClosed("the node stops");
+          },
+        });
+      const connected = connectOver(network, world.runtime, { nodes: cluster.addresses, witness: false });
+      return { cluster, settle: () => world.settle(connected) };
+    }
+
+    it("resumes that session", async () => {
+      const { cluster, settle } = cutShort();
+      assert.equal((await settle()).state, "ready");
+      assert.deepEqual([cluster.sessions, cluster.requests("attach").length], [1, 2]);
+    });
+
+    it("fails if that session is gone", async () => {
+      const { cluster, settle } = cutShort();
+      cluster.sessionIsGone = true;
+      await assert.rejects(settle(), { code: ErrorCode.UNKNOWN_SESSION });
+    });
+  });
+
   it("spreads clients over the nodes", async () => {
     const counts = new Map<string, number>();
     for (let i = 0; i < 60; i++) {
