@@ -181,27 +181,52 @@ describe("a replay of a call by path", () => {
     assert.deepEqual([!!error, resolve ?? null], [true, null]);
   });
 
-  it("ends when its client only asks for the outcome, although the intent was committed after the deadline", async () => {
-    const world = new World();
-    world.init();
-    const coordinator = world.coordinator.client();
-    const node = await world.start("n1", {
-      coordinator: {
-        query: (...query) => coordinator.query(...query),
-        watch: (...watch) => coordinator.watch(...watch),
-        async execute(command, deadlineMs, take) {
-          if (!command.beginEffect) return coordinator.execute(command, deadlineMs, take);
-          await coordinator.execute(command);
-          return { error: { code: ErrorCode.OUTCOME_UNKNOWN, message: "the deadline has passed" } };
+  describe("whose intent was committed after the deadline", () => {
+    async function committedLate(client: TestClient, body: v1.IFileRequest) {
+      const world = new World();
+      world.init();
+      const coordinator = world.coordinator.client();
+      const node = await world.start("n1", {
+        coordinator: {
+          query: (...query) => coordinator.query(...query),
+          watch: (...watch) => coordinator.watch(...watch),
+          async execute(command, deadlineMs, take) {
+            if (!command.beginEffect) return coordinator.execute(command, deadlineMs, take);
+            await coordinator.execute(command);
+            return { error: { code: ErrorCode.OUTCOME_UNKNOWN, message: "the deadline has passed" } };
+          },
         },
-      },
+      });
+      await node.vfs.makeDirectory("there");
+      await client.open(node);
+      const request = client.requestId();
+      await client.refused(ErrorCode.OUTCOME_UNKNOWN, body, { request });
+      return { node, request };
+    }
+
+    for (const [who, makeClient, reconnects] of [
+      ["its client", () => TestClient.make(1), false],
+      ["its client has reconnected and", () => TestClient.make(1), true],
+      ["the NFS server", () => new PosixClient(1), false],
+    ] as const)
+      it(`ends when ${who} only asks for the outcome`, async () => {
+        const client = makeClient();
+        const { node, request } = await committedLate(client, { makeDirectory: { share, path: "d" } });
+        if (reconnects) await client.resume(node);
+        await client.must({ resolve: { request } });
+        await quiet();
+        assert.ok(!(await client.must({ resolve: { request } })).resolve?.underWay);
+      });
+
+    it("ends although the checks reject the replay", async () => {
+      const client = TestClient.make(1);
+      const remove = { share, path: "there", directory: true };
+      const { node, request } = await committedLate(client, { remove });
+      await node.vfs.makeDirectory("there/new");
+      await client.refused(ErrorCode.NOT_READY, { remove }, { request, replay: true });
+      await quiet();
+      await client.refused(ErrorCode.DIRECTORY_NOT_EMPTY, { remove }, { request, replay: true });
     });
-    const client = await TestClient.make(1).open(node);
-    const request = client.requestId();
-    await client.refused(ErrorCode.OUTCOME_UNKNOWN, { makeDirectory: { share, path: "d" } }, { request });
-    await client.must({ resolve: { request } });
-    await quiet();
-    assert.ok(!(await client.must({ resolve: { request } })).resolve?.underWay);
   });
 
   it("renames a directory although its target goes while it is checked", async () => {

@@ -38,6 +38,7 @@ export async function dispatch(core: NodeCore, call: Call, request: v1.IFileRequ
   if (!request.closeSession) rejectWhileEnding(call.session);
   call.session.running.begin();
   call.counted.push(call.session.running);
+  if (call.request?.sequence) call.session.identified.add(call);
   core.nfsRecalls.began(call);
   try {
     const allowed = authorize(core, call, request);
@@ -45,6 +46,7 @@ export async function dispatch(core: NodeCore, call: Call, request: v1.IFileRequ
   } finally {
     core.nfsRecalls.ended(call);
     closeDirectories(call);
+    call.session.identified.delete(call);
     call.session.running.end();
   }
 }

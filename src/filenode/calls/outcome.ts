@@ -12,8 +12,16 @@ import { type Call, type Reply, useUp } from "./call.js";
 import { openReply } from "./open-reply.js";
 import { LeaseBit } from "../../wire/lease-state.js";
 
-/** Reports the state of a mutating call whose response was lost: never seen, in flight, or its response. */
-export async function resolveCall(core: NodeCore, call: Call, request: v1.IResolveRequest): Promise<Reply> {
+/**
+ * Reports the state of a mutating call whose response was lost: never seen, in flight, or its response. `mayPerform`: `call` is
+ * a replay of it, and goes on to perform a pending effect.
+ */
+export async function resolveCall(
+  core: NodeCore,
+  call: Call,
+  request: v1.IResolveRequest,
+  mayPerform = false,
+): Promise<Reply> {
   core.admit(call.session);
   const asked = request.request;
   if (!asked && request.path) {
@@ -40,8 +48,7 @@ export async function resolveCall(core: NodeCore, call: Call, request: v1.IResol
   const slot = reply.slots?.[0];
   if (!slot || slot.sequence !== asked.sequence) return { resolve: { known: false } };
   if (slot.underWay) {
-    if (call.session.attempts.get(asked.slot ?? 0)?.running === 0)
-      await endAbandoned(core, call, slot.result);
+    if (!mayPerform && !hasOtherAttempt(call, asked)) await endAbandoned(core, call, slot.result);
     return { resolve: { known: true, underWay: true } };
   }
   // Reset by a transient rejection: it was not done, and may be retried.
@@ -52,6 +59,12 @@ export async function resolveCall(core: NodeCore, call: Call, request: v1.IResol
   await grantHolds(core, call.session, result);
   core.admit(call.session);
   return { resolve: { known: true, response: responseOf(core, result) } };
+}
+
+function hasOtherAttempt(call: Call, { slot }: v1.IRequestId): boolean {
+  return [...call.session.identified].some(
+    (other) => other !== call && (other.request?.slot ?? 0) === (slot ?? 0),
+  );
 }
 
 /** True: the call was not done, and no copy of it that is still in flight can do it. */
@@ -66,8 +79,8 @@ async function abandon(core: NodeCore, call: Call, request: v1.IRequestId): Prom
 }
 
 /**
- * The intent of an effect can be committed after its call's deadline. No attempt performs it then, and a client that has given the
- * call up sends no replay, so the effect would block its names for as long as the session lasts.
+ * The intent of an effect can be committed after its call's deadline, and no attempt performs it then. A client that has given the
+ * call up sends no replay, and the checks may reject one. So the effect would block its names for as long as the session lasts.
  */
 async function endAbandoned(core: NodeCore, { session }: Call, stored?: Uint8Array | null): Promise<void> {
   const { open, effect, close } = v1.CommandResult.decode(stored ?? new Uint8Array(0));
@@ -95,14 +108,18 @@ async function grantHolds(
 }
 
 /** What is known of the first attempt of a replay. Null: the call is no replay, or has no request id. */
-export async function firstAttemptOf(core: NodeCore, call: Call): Promise<v1.IResolveReply | null> {
+async function firstAttemptOf(
+  core: NodeCore,
+  call: Call,
+  { mayPerform }: { mayPerform: boolean },
+): Promise<v1.IResolveReply | null> {
   if (!call.replay || !call.request?.sequence) return null;
-  return (await resolveCall(core, call, { request: call.request })).resolve ?? null;
+  return (await resolveCall(core, call, { request: call.request }, mayPerform)).resolve ?? null;
 }
 
 /** The response that a replay's first attempt has got; null: none. Throws NOT_READY while that is in flight: it may end without one. */
 export async function firstResponseOf(core: NodeCore, call: Call): Promise<v1.IFileResponse | null> {
-  const { underWay, response = null } = (await firstAttemptOf(core, call)) ?? {};
+  const { underWay, response = null } = (await firstAttemptOf(core, call, { mayPerform: false })) ?? {};
   if (!underWay) return response;
   throw new HoldfastError(ErrorCode.NOT_READY, "the first attempt is still in flight", { retryAfterMs: 20 });
 }
@@ -115,7 +132,7 @@ export async function hasFirstAttempt(
   path: string,
 ): Promise<boolean> {
   if (!call.replay) return false;
-  if ((await firstAttemptOf(core, call))?.known) return true;
+  if ((await firstAttemptOf(core, call, { mayPerform: true }))?.known) return true;
   const isFirst = (handle: v1.IHandleRecord) =>
     (!!handleId?.length && sameBytes(handle.id, handleId)) ||
     (!!createGuid?.length && !!handle.replayEligible && sameBytes(handle.createGuid, createGuid));

@@ -135,6 +135,8 @@ export class OwnedSession {
   readonly running = new Running();
   /** By slot. */
   readonly attempts = new Map<number, SlotAttempts>();
+  /** The calls in flight that have a request id, of every protocol and also of former connections. */
+  readonly identified = new Set<{ readonly request: v1.IRequestId | null }>();
   /** Requests in flight by which its client ends it: no new call begins. */
   ending = 0;
   /** Operation that is about to move the session away; empty: none. New calls are rejected meanwhile. */
