@@ -1,6 +1,6 @@
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { Vfs, VfsStat } from "./api.js";
-import { EFFECTS_DIRECTORY } from "./paths.js";
+import { EFFECTS_DIRECTORY, RESERVED_PREFIX } from "./paths.js";
 
 /** Names that are removed at a time. */
 const AT_ONCE = 16;
@@ -19,6 +19,14 @@ export function stagedName(sessionId: number, staged: Uint8Array): string {
 export function sessionOfStaged(name: string): number | null {
   const match = /^put-(\d+)-/.exec(name);
   return match === null ? null : Number(match[1]);
+}
+
+/**
+ * Staged content is created in its destination's directory, and moved away at once. It has no intent in the log, so nothing
+ * removes it there if its session or its node ends in between.
+ */
+export function isStagedBeside(name: string): boolean {
+  return name.startsWith(`${RESERVED_PREFIX}-put-`);
 }
 
 /** The effect that a name in the work directory belongs to, or null. */

@@ -7,12 +7,11 @@
  * which goes with its directory, or when the next special file takes that name.
  */
 import { createHash } from "node:crypto";
-import { lstat, readlink, unlink } from "node:fs/promises";
+import { lstat, readlink } from "node:fs/promises";
 import { errnoOf } from "../wire/errno.js";
 import { ErrorCode } from "../wire/errors.js";
 import { limits } from "../wire/limits.js";
 import type { PosixLabels, Vfs } from "./api.js";
-import { openEntries } from "./directory-entries.js";
 import { extendedAttributes } from "./extended-attributes.js";
 import { removeIfThere, unless } from "./names.js";
 import { RESERVED_PREFIX } from "./paths.js";
@@ -126,14 +125,7 @@ export async function removeOwnerRecord(vfs: Vfs, path: string): Promise<void> {
   if (!symlink && !fifo && !socket) await removeIfThere(vfs, ownerRecordOf(path));
 }
 
-/** Empties a directory that holds nothing but records. False: it holds something else, or nothing. */
-export async function removeOrphanRecords(directory: string): Promise<boolean> {
-  const records: string[] = [];
-  for await (const entry of await openEntries(directory)) {
-    const name = entry.name.toString();
-    if (!name.startsWith(PREFIX)) return false;
-    records.push(name);
-  }
-  for (const name of records) await unlink(`${directory}/${name}`);
-  return records.length > 0;
+/** True for the name of an owner record in its directory. */
+export function isOwnerRecord(name: string): boolean {
+  return name.startsWith(PREFIX);
 }

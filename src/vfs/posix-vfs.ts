@@ -36,7 +36,7 @@ import { exactTimes, type SetTimes } from "./exact-times.js";
 import { extendedAttributes } from "./extended-attributes.js";
 import { changeOf, type InodeMetadata, inodeMetadata, versionAt } from "./metadata.js";
 import { adopt, checkDirectory, isForeign, openWritable, setReadOnly, setTimesIfOwner } from "./ownership.js";
-import { removeOrphanRecords } from "./owner-records.js";
+import { removeLeftovers } from "./leftovers.js";
 import { linuxCalls } from "./linux-calls.js";
 import { page } from "./sorted-parts.js";
 import { fullSync, openFd, PIN_FLAGS, statFd, withFd } from "./posix-calls.js";
@@ -231,11 +231,11 @@ export class PosixVfs implements Vfs {
     return this.at(path, `rmdir ${path}`, (name) => this.ifEmpty(path, () => rmdir(name)));
   }
 
-  /** Makes a call that needs the directory at `path` to be empty. Owner records whose files are gone do not count. */
+  /** Makes a call that needs the directory at `path` to be empty. What Holdfast has left in it does not count. */
   private ifEmpty(path: string, call: () => Promise<void>): Promise<void> {
     return call().catch(async (error: unknown) => {
       if (errnoOf(error) !== "ENOTEMPTY" && errnoOf(error) !== "EEXIST") throw error;
-      if (!(await this.inDirectory(path, path, removeOrphanRecords).catch(() => false))) throw error;
+      if (!(await this.inDirectory(path, path, removeLeftovers).catch(() => false))) throw error;
       await call();
     });
   }

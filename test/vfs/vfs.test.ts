@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { chmod, mkdtemp, rm, writeFile } from "node:fs/promises";
+import { chmod, mkdir, mkdtemp, readdir, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
+import { ErrorCode } from "../../src/wire/errors.js";
 import { PosixVfs } from "../../src/vfs/posix-vfs.js";
 import { MemoryShare } from "../../src/testing/memory/memory-share.js";
 import { MemoryVfs } from "../../src/testing/memory/memory-vfs.js";
@@ -26,6 +27,41 @@ describe("a share in a directory", () => {
         await vfs.close();
         await rm(root, { recursive: true });
       }
+    });
+});
+
+describe("a directory in which uploads have left their staged content", () => {
+  let root: string;
+  let vfs: PosixVfs;
+
+  beforeEach(async () => {
+    root = await mkdtemp(join(tmpdir(), "holdfast-vfs-"));
+    await mkdir(join(root, "d/.holdfast-put-5-00"), { recursive: true });
+    for (const name of [".holdfast-put-5-01", ".holdfast-owner-gone"])
+      await writeFile(join(root, "d", name), "");
+    vfs = await PosixVfs.open(root);
+  });
+  afterEach(async () => {
+    await vfs.close();
+    await rm(root, { recursive: true });
+  });
+
+  it("is removed as an empty one", async () => {
+    await vfs.removeDirectory("d");
+    assert.equal(await vfs.stat("d"), null);
+  });
+
+  it("is replaced as an empty one", async () => {
+    await vfs.makeDirectory("e");
+    await vfs.rename("e", "d");
+    assert.deepEqual(await readdir(join(root, "d")), []);
+  });
+
+  for (const other of ["file", ".holdfast-lost-7"])
+    it(`stays whole if it also holds ${other}`, async () => {
+      await writeFile(join(root, "d", other), "");
+      await assert.rejects(vfs.removeDirectory("d"), { code: ErrorCode.DIRECTORY_NOT_EMPTY });
+      assert.equal((await readdir(join(root, "d"))).length, 4);
     });
 });
 

@@ -34,8 +34,9 @@ export async function makeAsIn(
     if (!(error instanceof HoldfastError)) throw error;
     // Done, and only the response was lost.
     if ((await vfs.stat(own)) !== null) return;
-    await (kind === "directory" ? vfs.removeDirectory(made) : vfs.unlink(made));
-    throw error;
+    const removal = kind === "directory" ? vfs.removeDirectory(made) : vfs.unlink(made);
+    if (await unless(ErrorCode.OBJECT_NAME_NOT_FOUND, removal)) throw error;
+    throw new HoldfastError(ErrorCode.OBJECT_PATH_NOT_FOUND, `${path}: its directory was removed`);
   }
 }
 

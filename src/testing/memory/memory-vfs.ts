@@ -9,6 +9,7 @@ import type {
   VfsSpace,
   VfsStat,
 } from "../../vfs/api.js";
+import { isStagedBeside } from "../../vfs/names.js";
 import { baseName, parentOf } from "../../vfs/paths.js";
 import { isReadOnlyMode, shownMode, storedMode } from "../../vfs/posix-labels.js";
 import { linkRejected } from "../../vfs/posix-walk.js";
@@ -149,7 +150,7 @@ export class MemoryVfs implements Vfs {
 
   removeDirectory(path: string): Promise<void> {
     return this.run("removeDirectory", path, () => {
-      if (namesOf(this.must(path)).size > 0)
+      if (!isEmpty(namesOf(this.must(path))))
         throw new HoldfastError(ErrorCode.DIRECTORY_NOT_EMPTY, `rmdir ${path}: it is not empty`);
       this.takeName(path);
     });
@@ -361,8 +362,12 @@ function checkReplace(inode: MemoryInode, target: MemoryInode, to: string): void
     throw new HoldfastError(ErrorCode.FILE_IS_A_DIRECTORY, `rename to ${to}: it is a directory`);
   if (inode.names !== null && target.names === null)
     throw new HoldfastError(ErrorCode.NOT_A_DIRECTORY, `rename to ${to}: it is a file`);
-  if (target.names !== null && target.names.size > 0)
+  if (target.names !== null && !isEmpty(target.names))
     throw new HoldfastError(ErrorCode.DIRECTORY_NOT_EMPTY, `rename to ${to}: it is not empty`);
+}
+
+function isEmpty(names: ReadonlyMap<string, MemoryInode>): boolean {
+  return [...names.keys()].every(isStagedBeside);
 }
 
 function isShown({ target, special }: MemoryInode, options?: ListOptions): boolean {
