@@ -28,7 +28,8 @@ export function lookForLoss(member: Member, message: Message): void {
   // An empty log is no older copy: its member begins, beside one that was restored from a snapshot.
   if (reached > BOOTSTRAP_INDEX && reached < known) lacking.push(from);
   if (answered.size === voters.length - 1) forgotten.known = 0;
-  if ((voters.length - lacking.length) * 2 > voters.length) return;
+  // Half of the voters may lack what was committed before a member came or went.
+  if (lacking.length * 2 <= voters.length) return;
   forgotten.known = 0;
   const members = lacking.map((id) => nameOf(member, id));
   forgotten.said =

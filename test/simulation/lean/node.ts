@@ -16,7 +16,7 @@ import type { Log } from "../../../src/runtime/api.js";
 import { addressOf, ClusterNode } from "../../../src/testing/cluster-world/cluster-node.js";
 import { SimListener } from "../../../src/testing/cluster-world/sim-socket.js";
 import { smbSettings } from "../../../src/testing/cluster-world/smb-listener.js";
-import type { SimProcess, Simulation } from "../../../src/testing/sim/index.js";
+import { type SimProcess, type Simulation, Violation } from "../../../src/testing/sim/index.js";
 import type { JournalDisk } from "../../../src/testing/sim/journal-disk.js";
 import type { LeanWorld } from "./world.js";
 
@@ -28,9 +28,13 @@ export function note(sim: Simulation, text: string): void {
   sim.trace.sink?.(`${(sim.nowUs / 1000).toFixed(3)} ${text}`);
 }
 
-function traceLog(sim: Simulation, node: string): Log {
+function traceLog(world: LeanWorld, node: string): Log {
+  const { sim } = world;
   const write = (fields: object, message: string) => {
     if (sim.trace.sink) note(sim, `${node}: ${message} ${JSON.stringify(fields)}`);
+    // No fault here puts an older copy of a disk back.
+    if (message.includes("lacked committed entries"))
+      world.follow(Promise.reject(new Violation("no false report of a lost log", message)));
   };
   const log: Log = { debug: write, info: write, warn: write, error: write, child: () => log };
   return log;
@@ -42,7 +46,7 @@ export class LeanNode extends ClusterNode {
   private remounts: Remounts | null = null;
   protected override readonly coordinatorConfig = coordinatorTimes(OPTIONS, true);
   protected override readonly fileNodeOptions = { exposures: EXPOSURES };
-  protected override readonly log = traceLog(this.parts.sim, this.name);
+  protected override readonly log = traceLog(this.parts as LeanWorld, this.name);
   /** Null while the process starts or stops. */
   private shutDown: (() => Promise<void>) | null = null;
 
