@@ -175,6 +175,8 @@ const FEATURES = {
   deleters: 13,
   /** A cancel uses up the request id of a call that was set back. */
   usedUpIds: 13,
+  /** An append looks at the end of its file again after a truncation, an overwrite or a put. */
+  resizedFiles: 13,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -3,6 +3,7 @@ import { v1 } from "../../wire/index.js";
 import { isBelow, isRemoved } from "../../wire/paths.js";
 import { EventKind } from "../events.js";
 import { bytesOf } from "../ids.js";
+import { barrierFrom } from "../rules/write-barrier.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import type { EffectRow } from "../tables/records.js";
 import { failed, type Tx } from "../tx.js";
@@ -19,6 +20,7 @@ import { completeOpen } from "./new-handle.js";
 import { byHandleId } from "./order.js";
 import { storeFinalResponse } from "./reply-cache.js";
 import { noteTakenBack } from "./taken-back.js";
+import { noteEndMoved } from "./write-barriers.js";
 
 type Finisher = (tx: Tx, effect: EffectRow, outcome: v1.IFinishEffect) => v1.ICommandResult;
 
@@ -52,6 +54,7 @@ export function finishEffect(tx: Tx, effect: EffectRow, reported: v1.IFinishEffe
   // The effect must be out of the way before its names are open to others again.
   dropEffect(tx, effect);
   if (outcome.error && outcome.takenBack) noteTakenBack(tx, session, effect);
+  noteResized(tx, effect);
   const result = outcome.error
     ? undo(tx, effect, handle, outcome.error)
     : FINISHERS[effect.r.kind](tx, effect, outcome);
@@ -68,6 +71,12 @@ export function finishEffect(tx: Tx, effect: EffectRow, reported: v1.IFinishEffe
     },
   );
   return result;
+}
+
+/** An append that saw the former end would be taken back to there if its node died, and would undo this effect. */
+function noteResized(tx: Tx, { r }: EffectRow): void {
+  const resizes = r.kind !== v1.EffectKind.EFFECT_APPEND && barrierFrom(r) !== null;
+  if (resizes && r.fileId !== "" && tx.has("resizedFiles")) noteEndMoved(tx, r);
 }
 
 /** It could not be done. A create leaves nothing; a handle that was to delete its file is closed all the same. */

@@ -64,7 +64,7 @@ function entriesMark(directory: string): string {
   return `\0entries:${directory}`;
 }
 
-/** Stands in the ring for the end of a file that a plain write may have moved. */
+/** Stands in the ring for the end of a file that anything but an append may have moved. */
 export function writeMark(fileId: string): string {
   return `\0written:${fileId}`;
 }
