@@ -27,6 +27,13 @@ const FENCED: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.UNKNOWN_KEY,
 ]);
 
+/** A node rejects these before the log, which alone knows of earlier copies. */
+const BEFORE_THE_LOG: ReadonlySet<ErrorCode> = new Set([
+  ErrorCode.DISK_FULL,
+  ErrorCode.PERMISSION_DENIED,
+  ErrorCode.UNAUTHENTICATED,
+]);
+
 /**
  * A file server's commands on resume keys. Each has a sequence number that its retries keep, and a key has one command in
  * flight, so the state can tell a copy that comes late. All deadlines are moments on the monotonic clock.
@@ -160,9 +167,12 @@ export class KeyCommands {
       if (!detail) return response.result ?? {};
       const error = HoldfastError.fromDetail(detail);
       if (error.code === ErrorCode.LEASE_LOST) this.onLeaseLost(error);
-      const first = uncertain ? await settle?.(error) : null;
-      if (first) return first;
-      if (!uncertain || !FENCED.has(error.code)) throw error;
+      if (!uncertain) throw error;
+      if (!BEFORE_THE_LOG.has(error.code)) {
+        const first = await settle?.(error);
+        if (first) return first;
+        if (!FENCED.has(error.code)) throw error;
+      }
       const text = `${error.message}; an earlier copy of the call may have taken effect`;
       throw new HoldfastError(ErrorCode.OUTCOME_UNKNOWN, text, { ...error.extras, cause: error });
     });

@@ -29,6 +29,8 @@ class KeyCoordinator {
   members = members(["n1:1", "n2:1", "n3:1"]);
   refusals = 0;
   isDown = false;
+  /** The disk is full once so many commands are applied. */
+  spaceFor = Infinity;
   level = 12;
 
   accept(stream: ServerStream<v1.ICoordinatorResponse>) {
@@ -50,6 +52,8 @@ class KeyCoordinator {
       const record = this.keys.get(request.query.key ?? "");
       return { id, answer: { keys: record ? [record] : [] } };
     }
+    if (this.applied.length >= this.spaceFor)
+      return { id, result: rejected(ErrorCode.DISK_FULL, "the leader's disk is nearly full") };
     return { id, result: this.#apply(request.command ?? {}) };
   }
 
@@ -187,6 +191,15 @@ describe(`client: resume keys (SEED=${SEED})`, () => {
     );
     assert.equal(stored.version, 2);
     assert.deepEqual(started.coordinator.applied, ["claim k", "store k"]);
+  });
+
+  it("says unknown when the answer was lost and the disk is full by the next try, and only then", async () => {
+    const started = start();
+    const store = () => started.keys.store("k", 1, bytes("b"));
+    await started.world.settle(started.keys.claim("k", bytes("a")));
+    started.coordinator.spaceFor = 2;
+    await assert.rejects(loseResponse(started, store), { code: ErrorCode.OUTCOME_UNKNOWN });
+    await assert.rejects(started.world.settle(store()), { code: ErrorCode.DISK_FULL });
   });
 
   it("does not take somebody else's change for its own", async () => {
