@@ -103,7 +103,7 @@ describe("copies of one request (semantics.md B8)", () => {
     const request = client.requestId();
     const slow = client.must({ remove: at }, { request });
     await quiet();
-    await client.refused(ErrorCode.NOT_READY, { remove: at }, { request, replay: true });
+    await client.refused(ErrorCode.OUTCOME_UNKNOWN, { remove: at }, { request, replay: true });
     await createJob();
     release();
     await slow;

@@ -223,10 +223,27 @@ describe("a replay of a call by path", () => {
       const remove = { share, path: "there", directory: true };
       const { node, request } = await committedLate(client, { remove });
       await node.vfs.makeDirectory("there/new");
-      await client.refused(ErrorCode.NOT_READY, { remove }, { request, replay: true });
+      await client.refused(ErrorCode.OUTCOME_UNKNOWN, { remove }, { request, replay: true });
       await quiet();
       await client.refused(ErrorCode.DIRECTORY_NOT_EMPTY, { remove }, { request, replay: true });
     });
+  });
+
+  it("gets the handle of its open although the directory was renamed since", async () => {
+    const world = new World();
+    world.init();
+    const node = await world.start("n1");
+    await node.vfs.makeDirectory("d");
+    const client = await new PosixClient(1).open(node);
+    const [open, request] = [client.openRequest("d/f"), client.requestId()];
+    const first = await client.must(open, { request });
+    await client.must({ rename: { share, path: "d", targetPath: "e" } }, { request: client.requestId(1) });
+    const again = await client.must(open, { request, replay: true });
+    assert.deepEqual(
+      [...(again.open?.handle?.persistent ?? [])],
+      [...(first.open?.handle?.persistent ?? [0])],
+    );
+    assert.equal(again.open?.createAction, v1.CreateAction.CREATED);
   });
 
   it("renames a directory although its target goes while it is checked", async () => {
@@ -259,6 +276,7 @@ describe("a replay of a call by path", () => {
       );
       await bob.must({ close: { handle } }, { request: bob.requestId() });
     };
+    await alice.refused(ErrorCode.OUTCOME_UNKNOWN, remove, { request, replay: true });
     await alice.refused(ErrorCode.OBJECT_NAME_NOT_FOUND, remove, { request, replay: true });
   });
 

@@ -68,7 +68,7 @@ async function attempt(
   } catch (error) {
     if (!isChangeable(error)) throw error;
     if (slot.running > 1)
-      throw new HoldfastError(ErrorCode.NOT_READY, "another attempt of the call is in flight", {
+      throw new HoldfastError(ErrorCode.OUTCOME_UNKNOWN, "another attempt of the call is in flight", {
         retryAfterMs: 20,
       });
     const ranAlone = beganAlone && slot.begun === begun;

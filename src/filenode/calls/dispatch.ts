@@ -72,7 +72,8 @@ function run(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Repl
   if (request.read) return readCall(core, call, request.read);
   if (request.open?.claimedDelegation?.length && call.authSys) return claimCall(core, call, request.open);
   if (request.open?.inPassing) return openUnlogged(core, call, request.open);
-  if (request.open) return openCall(core, call, request.open);
+  const { open } = request;
+  if (open) return recordedIfRejected(core, call, () => openCall(core, call, open));
   if (request.close) return closeCall(core, call, request.close);
   if (request.lock) return lockCall(core, call, request.lock);
   if (request.posixLock) return posixLockCall(core, call, request.posixLock);

@@ -117,11 +117,13 @@ async function firstAttemptOf(
   return (await resolveCall(core, call, { request: call.request }, mayPerform)).resolve ?? null;
 }
 
-/** The response that a replay's first attempt has got; null: none. Throws NOT_READY while that is in flight: it may end without one. */
+/** The response that a replay's first attempt has got; null: none. Throws OUTCOME_UNKNOWN while that is in flight: it may end without one. */
 export async function firstResponseOf(core: NodeCore, call: Call): Promise<v1.IFileResponse | null> {
   const { underWay, response = null } = (await firstAttemptOf(core, call, { mayPerform: false })) ?? {};
   if (!underWay) return response;
-  throw new HoldfastError(ErrorCode.NOT_READY, "the first attempt is still in flight", { retryAfterMs: 20 });
+  throw new HoldfastError(ErrorCode.OUTCOME_UNKNOWN, "the first attempt is still in flight", {
+    retryAfterMs: 20,
+  });
 }
 
 /** Whether the first attempt of a replayed open is in the log, by its request id or its create guid (semantics.md B2). */
