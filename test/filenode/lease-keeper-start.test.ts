@@ -5,7 +5,8 @@ import { LeaseKeeper } from "../../src/filenode/lease/lease-keeper.js";
 import { type Scheduler } from "../../src/runtime/index.js";
 import { memoryLog, memoryMeter } from "../../src/testing/memory-runtime.js";
 import { Prng } from "../../src/testing/sim/prng.js";
-import type { v1 } from "../../src/wire/index.js";
+import { ErrorCode } from "../../src/wire/errors.js";
+import { v1 } from "../../src/wire/index.js";
 
 /** Virtual time that the test moves on in steps. */
 class Hours {
@@ -68,5 +69,33 @@ describe("the lease keeper", () => {
     keeper.stop();
     const first = sent.length > 0 ? Math.min(...sent) : Number.POSITIVE_INFINITY;
     assert.ok(first < limits.leaseMsDefault, `first heartbeat at ${first} ms`);
+  });
+
+  it("neither counts an incarnation nor registers once it is stopped between two attempts", async () => {
+    const hours = new Hours();
+    const done: string[] = [];
+    const coordinator = {
+      execute: async () => {
+        done.push("register");
+        return { error: { code: ErrorCode.LEASE_LOST, message: "it was declared down" } };
+      },
+      query: async () => ({ nodes: [{ name: "n1", incarnation: 1, status: v1.NodeStatus.NODE_DOWN }] }),
+    } as unknown as CoordinatorClient;
+    const { clock, scheduler } = hours;
+    const keeper = new LeaseKeeper({
+      runtime: { clock, scheduler, random: Prng.fromSeed(1), log: memoryLog(), meter: memoryMeter() },
+      coordinator,
+      network: { setCoordinators: () => {}, send: () => {}, onResponse: () => {} },
+      shares: new Map(),
+      node: { name: "n1" },
+      nextIncarnation: async () => done.push("count"),
+      onRegistered: () => {},
+    });
+    const rejected = assert.rejects(keeper.start(), { code: ErrorCode.LEASE_LOST });
+    await hours.pass(10);
+    keeper.stop();
+    await hours.pass(limits.leaseMsDefault);
+    await rejected;
+    assert.deepEqual(done, ["count", "register"]);
   });
 });

@@ -222,6 +222,7 @@ export class LeaseKeeper implements NodeLease {
       told = error;
       await sleep(this.env.runtime.scheduler, RETRY_MS);
       await this.passFormerDisk();
+      if (this.stopped) throw HoldfastError.fromDetail(result.error);
     }
     for (const canary of this.canaries) canary.retest();
     await this.loadMembers();
@@ -231,6 +232,8 @@ export class LeaseKeeper implements NodeLease {
   /** A new disk counts from one, and the cluster knows the node by the last one's number: once that has ended, it goes on from there. */
   private async passFormerDisk(): Promise<void> {
     const { nodes } = await this.env.coordinator.query({ stale: true, nodes: {} });
+    // The store that counts incarnations may be closed by now.
+    if (this.stopped) return;
     const known = (nodes ?? []).find(({ name }) => name === this.env.node.name);
     const incarnation = Number(known?.incarnation ?? 0);
     if (known?.status === v1.NodeStatus.NODE_DOWN && incarnation >= this.present)
