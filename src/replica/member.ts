@@ -173,8 +173,9 @@ export class Member {
   get refusal(): v1.IErrorDetail | null {
     const { name } = this.config;
     const { wrong } = this.comparison;
-    if (this.dead !== null) return errorDetail(ErrorCode.STORAGE_FAILED, this.dead);
+    // Also once it has stopped: a call that storage has held up is then sent to another node.
     if (this.stopping) return errorDetail(ErrorCode.STOPPING, `${name} is stopping`);
+    if (this.dead !== null) return errorDetail(ErrorCode.STORAGE_FAILED, this.dead);
     return wrong === "" ? null : errorDetail(ErrorCode.NOT_READY, `${name}: ${wrong}`, { retryAfterMs: 100 });
   }
 

@@ -1,7 +1,7 @@
 import type { KvStore, Runtime, WriteOp } from "../runtime/api.js";
 import type { ConfState, DurableState, PersistBatch, SnapshotMeta } from "../raft/index.js";
 import { CommitQueue, type WriteDone } from "./commit-queue.js";
-import { invariant } from "./errors.js";
+import { closedError, invariant } from "./errors.js";
 import {
   FORMAT_VERSION,
   checkIdentity,
@@ -61,6 +61,7 @@ export class NodeStorage {
   #lastSeq: number | null = null;
   #fileNodeIncarnation: number;
   #ready = false;
+  #isClosed = false;
 
   private constructor(kv: KvStore, world: StorageWorld, recovered: Recovered) {
     this.#kv = kv;
@@ -145,6 +146,8 @@ export class NodeStorage {
    * disk's. Durable.
    */
   async nextFileNodeIncarnation(above = 0): Promise<number> {
+    // A registration may have waited for longer than the node took to stop. That is no failure of the disk.
+    if (this.#isClosed) throw closedError();
     const incarnation = Math.max(this.#fileNodeIncarnation, above) + 1;
     this.#fileNodeIncarnation = incarnation;
     await this.#queue.write([noteOp("fileNode", { incarnation })], true);
@@ -325,6 +328,7 @@ export class NodeStorage {
 
   /** Waits for what is in progress and closes the store. */
   async close(): Promise<void> {
+    this.#isClosed = true;
     await this.#sweeper.stop();
     await this.#queue.drain();
     await this.#kv.close();

@@ -211,6 +211,13 @@ describe("NodeStorage", () => {
       assert.equal(await again.nextFileNodeIncarnation(), 3);
     });
 
+    it("counts none after it was closed, and takes that for no failure of the disk", async () => {
+      const { storage } = await opened(new CrashKv());
+      storage.onFailure((error) => assert.fail(error));
+      await storage.close();
+      await assert.rejects(storage.nextFileNodeIncarnation(), storageFailed(/closed/));
+    });
+
     it("keeps a revocation through a power failure, and through the replay of the log before it", async () => {
       const kv = new CrashKv();
       const { storage } = await opened(kv);
