@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
@@ -68,6 +69,9 @@ export class Rig {
 
   async destroy(): Promise<void> {
     for (const socket of this.sockets) socket.destroy();
+    for (const name of [...this.alive]) await this.kill(name);
+    // A request may have made a directory read-only, and then only root could empty it.
+    execFileSync("chmod", ["-R", "u+rwX", this.cluster.share]);
     await this.cluster.destroy();
   }
 
