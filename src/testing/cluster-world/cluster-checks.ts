@@ -56,8 +56,10 @@ export class ClusterChecks {
     this.onFullDisk(request, response);
     if (session === null || response.error || request.ping || request.cancel) return;
     const owner = `${node}/${session.ownerIncarnation}`;
-    // The log grants a lock. A parked one does not hold up its session's move, so a node that lags may report the grant late.
-    const endUs = wasParked && (request.lock || request.posixLock) ? startUs : this.world.sim.nowUs;
+    // The log grants a lock or an open, under the epoch of its command. A parked one does not hold up its session's move, so a node
+    // that lags may report the grant late, as a slow network would.
+    const isGrant = request.lock || request.posixLock || request.open;
+    const endUs = wasParked && isGrant ? startUs : this.world.sim.nowUs;
     this.ownership.served(String(session.id), session.epoch ?? 0, owner, startUs, endUs);
   }
 
