@@ -132,7 +132,9 @@ describe("the check of RocksDB's log", () => {
         continue;
       }
       assert(!("why" in found), `log ${i}: ${JSON.stringify(found)}`);
-      assert.deepEqual(found, gap, `log ${i}`);
+      // A file that has lost all from the gap on looks as if it ended there, and the next one shows the gap.
+      const isTailLost = gap?.file === 0 && log.files[0]?.bytes.subarray(gap.at).every((byte) => byte === 0);
+      assert.deepEqual(found, isTailLost ? { file: 1, at: 0 } : gap, `log ${i}`);
       cuts++;
     }
     assert(cuts > LOGS / 4, `${cuts} of ${LOGS} logs had a gap`);
