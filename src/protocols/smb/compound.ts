@@ -40,6 +40,7 @@ import { gap } from "./wire/layout.js";
 import { ErrorContextResponse, ErrorResponse } from "./wire/messages.js";
 import {
   STATUS_ACCESS_DENIED,
+  STATUS_CANCELLED,
   STATUS_INTERNAL_ERROR,
   STATUS_INVALID_PARAMETER,
   STATUS_NETWORK_NAME_DELETED,
@@ -231,6 +232,10 @@ export class CompoundProcessor {
     } catch (thrown) {
       if (thrown instanceof MalformedMessage) throw thrown;
       request.status = statusOf(thrown);
+      // The end of a session cancels its requests. STATUS_CANCELLED would fail the program's call; with this one its client logs on again.
+      const { session } = request.compound;
+      if (request.status === STATUS_CANCELLED && session !== null && !connection.sessions.has(session.id))
+        request.status = STATUS_USER_SESSION_DELETED;
       // A session that has moved to another node ends the connection first: no client sees that status.
       if (request.status === STATUS_INTERNAL_ERROR && !(thrown instanceof SmbError) && !connection.isEnded)
         connection.server.runtime.log.error({ error: (thrown as Error).stack }, "internal error");

@@ -6,7 +6,11 @@ import {
   SMB2_READ,
   SMB2_WRITE,
 } from "../../../src/protocols/smb/wire/header.js";
-import { STATUS_LOCK_NOT_GRANTED } from "../../../src/protocols/smb/wire/status.js";
+import {
+  STATUS_LOCK_NOT_GRANTED,
+  STATUS_USER_SESSION_DELETED,
+} from "../../../src/protocols/smb/wire/status.js";
+import { quiet } from "../../filenode/world.js";
 import { context, fixed, leaseOf, SmbClient } from "./client.js";
 import { client, SmbWorld } from "./world.js";
 
@@ -15,6 +19,7 @@ const KEY = Buffer.alloc(16, 0x1e);
 const LEASE = 0xff;
 const PERSISTENT = 2;
 const ALL = 7;
+const EXCLUSIVE = 2;
 const UNLOCK = 4;
 
 /** Asks for a handle that outlives its server. */
@@ -53,6 +58,27 @@ describe("SMB: another host has reset a client's connection, and its node has no
     assert.equal(resumed.status, 0);
     assert.notEqual((await anna.one(SMB2_LOCK, lockRequest(made.file, UNLOCK))).status, 0);
     await again.must(SMB2_LOCK, lockRequest(resumed.file, UNLOCK));
+  });
+});
+
+describe("SMB: a node ends a session whose requests wait", () => {
+  it("the client is told that the session is gone, and not that it has cancelled them", async () => {
+    const world = new SmbWorld();
+    const server = await world.server("n1");
+    const [anna, holder] = [await client(server, "anna"), await client(server, "anna", 2)];
+    await holder.create("book", { oplock: LEASE, contexts: persistent() });
+    await holder.must(SMB2_LOCK, lockRequest((await holder.create("index")).file));
+    const { file } = await anna.create("index");
+    const waiting = Promise.all([anna.create("book"), anna.one(SMB2_LOCK, lockRequest(file, EXCLUSIVE))]);
+    await quiet();
+    assert.equal(holder.notices.length, 1, "the create waits for a lease break");
+    const again = new SmbClient(server, anna.guid);
+    await again.negotiate();
+    assert.equal(await world.until(again.logon("anna", undefined, anna.sessionId)), 0);
+    assert.deepEqual(
+      (await world.until(waiting)).map(({ status }) => status),
+      [STATUS_USER_SESSION_DELETED, STATUS_USER_SESSION_DELETED],
+    );
   });
 });
 
