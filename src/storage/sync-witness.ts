@@ -82,7 +82,8 @@ export class SyncWitness implements Witness {
 export function readWitness(files: Files, directory: string): number | null {
   if (!files.readdirSync(directory).includes(FILE)) return null;
   const bytes = readFile(files, join(directory, FILE));
-  if (bytes.every((byte) => byte === 0)) return null;
+  // A power failure while the file is made can leave it with any length up to its own.
+  if (bytes.length < BYTES || bytes.every((byte) => byte === 0)) return null;
   if (bytes.length !== BYTES || crc32(bytes.subarray(4)) !== bytes.readUInt32BE(0))
     throw new Damage(directory, `the checksum of ${FILE} does not match`);
   return readU64(bytes, 4);
@@ -90,7 +91,7 @@ export function readWitness(files: Files, directory: string): number | null {
 
 /** The damage of a store that knows it had a count, and finds none. */
 export function witnessLost(directory: string): Damage {
-  return new Damage(directory, `${FILE} is missing or empty, so lost writes could not be noticed`);
+  return new Damage(directory, `${FILE} is missing, empty or truncated, so lost writes could not be noticed`);
 }
 
 /** Makes `count` the durable count in `directory`. What it counts has to be durable already. */

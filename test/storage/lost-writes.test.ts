@@ -96,12 +96,16 @@ for (const store of ["journal", "rocksdb"] as const)
           await rejected(directory);
         });
 
-    it("opens with the empty SYNCED of an earlier release, and guards it from then on", async () => {
-      const directory = join(base, "earlier");
-      await EARLIER[store](directory);
-      writeFileSync(join(directory, "SYNCED"), "");
-      await write(directory);
-      writeFileSync(join(directory, "SYNCED"), "");
-      await rejected(directory);
-    });
+    for (const [what, content] of [
+      ["the empty SYNCED of an earlier release", ""],
+      ["a SYNCED that a power failure has cut short as it was made", "eleven byte"],
+    ] as const)
+      it(`opens with ${what}, and guards it from then on`, async () => {
+        const directory = join(base, `earlier-${content.length}`);
+        await EARLIER[store](directory);
+        writeFileSync(join(directory, "SYNCED"), content);
+        await write(directory);
+        writeFileSync(join(directory, "SYNCED"), content);
+        await rejected(directory);
+      });
   });
