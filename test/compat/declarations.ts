@@ -6,7 +6,15 @@ import { gunzipSync } from "node:zlib";
 export const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
 
 /** The releases whose programs keep compiling and running. */
-export const RELEASES = ["0628d62", "93b55f2", "8172e4c2", "ee0a8eae", "0481aa60", "50921f8e"] as const;
+export const RELEASES = [
+  "0628d62",
+  "93b55f2",
+  "8172e4c2",
+  "ee0a8eae",
+  "0481aa60",
+  "50921f8e",
+  "07da521e",
+] as const;
 export type Release = (typeof RELEASES)[number];
 
 /** The entry points of the package: `holdfast/NAME` is `src/NAME/index.ts`. */

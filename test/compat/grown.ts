@@ -21,4 +21,5 @@ export const GROWN: Readonly<Record<Release, readonly string[]>> = {
   ee0a8eae: [],
   "0481aa60": [],
   "50921f8e": [],
+  "07da521e": [],
 };
