@@ -16,7 +16,9 @@ const DONE = "orders/done";
 const RELEASED = "orders/released";
 const FENCED = "demo:/fenced";
 const CALL_MS = 60_000;
-const SERVER = { server: "orders-a", group: "orders", leaseMs: 60_000, deadlineMs: CALL_MS };
+const SERVER = { server: "orders-a", group: "orders", deadlineMs: CALL_MS };
+/** Not the default, so that the recording holds a lease that a server has chosen. */
+const RECORDED_LEASE_MS = 60_000;
 const INTENT = { ship: "crate 7" };
 const AGAIN = { intent: () => INTENT, effect: () => "shipped again" };
 
@@ -31,7 +33,13 @@ export async function leaveKeysAndTokens(
   library: ClientLibrary,
   nodes: readonly string[],
 ): Promise<{ server: ResumeKeys; keys: v1.IResumeKeyRecord[]; tokens: Tokens }> {
-  const server = library.connectKeys({ ...SERVER, nodes, incarnation: 1, resolve: () => undefined });
+  const server = library.connectKeys({
+    ...SERVER,
+    nodes,
+    incarnation: 1,
+    leaseMs: RECORDED_LEASE_MS,
+    resolve: () => undefined,
+  });
   await server.once(DONE, 1, { intent: () => INTENT, effect: () => "shipped" });
   const dying = { intent: () => INTENT, effect: () => Promise.reject(new Error("the server dies here")) };
   await assert.rejects(server.once(UNFINISHED, 1, dying), /the server dies here/);
