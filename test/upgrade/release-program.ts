@@ -6,7 +6,7 @@ import { fileURLToPath } from "node:url";
 
 /** The oldest program whose data every later one opens, and beside which every later one runs during an upgrade. */
 export const FIRST_RELEASE = "0628d62";
-export const LATEST_RELEASE = "50921f8e";
+export const LATEST_RELEASE = "07da521e";
 
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
 /** What a release needs to run, and to compute its build digest. */
