@@ -177,6 +177,13 @@ const FEATURES = {
   usedUpIds: 13,
   /** An append looks at the end of its file again after a truncation, an overwrite or a put. */
   resizedFiles: 13,
+
+  /** A named lock is a record of the state, and has no file. */
+  locksByName: 14,
+  /** The log stores the rejection of a call as its response. */
+  storedRejections: 14,
+  /** A resume key stays in its group and with its living owner, and can expire. */
+  keyLifetimes: 14,
 } as const;
 
 export type Feature = keyof typeof FEATURES;
