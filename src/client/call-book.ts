@@ -146,7 +146,7 @@ export class CallBook implements CallTaker, QueueOwner {
     for (const call of this.#deadlines.all()) {
       if (!hasToAsk(call) || !changesFiles(call.spec.body)) continue;
       const requestId = this.#idText(call);
-      const error = neverKnown(requestId);
+      const error = neverKnown(requestId, "the cluster was restored or recovered meanwhile");
       this.outcomes.settle(requestId, outcomeOf(error));
       this.#settle(call, error);
     }
@@ -160,8 +160,9 @@ export class CallBook implements CallTaker, QueueOwner {
     const { id, requestId } = call;
     const context: v1.ICallContext = { channelSequence: this.channelSequence };
     if (call.uncertain || call.repeated) context.replay = true;
-    if (call.abandoned || elsewhere)
-      return { id, context, resolve: { request: requestId, abandon: call.abandoned } };
+    const abandon = call.abandoned || call.rejection !== null;
+    call.isAsking = abandon || elsewhere;
+    if (call.isAsking) return { id, context, resolve: { request: requestId, abandon } };
     if (requestId !== null) context.request = requestId;
     const left = call.deadlineAtMs - this.#runtime.clock.monotonicMs();
     return copyOf(body, {
@@ -193,7 +194,7 @@ export class CallBook implements CallTaker, QueueOwner {
     if (error.extras.sessionId !== undefined && handle !== undefined && handle.home.calls === this)
       this.#owner.handleMoved(handle, error);
     if (error.code === ErrorCode.CANCELLED && (call.cancelling !== null || call.abandoned))
-      return void this.#settle(call, call.cancelling ?? error);
+      return this.#fail(call, call.cancelling ?? error);
     // The node stopped waiting for a write that it had begun.
     if (error.code === ErrorCode.DEADLINE_EXCEEDED && call.spec.repeatable)
       return void this.#settle(call, unknownOutcome("", error.message));
@@ -213,7 +214,7 @@ export class CallBook implements CallTaker, QueueOwner {
           : this.queue.pause(call, retryAfter(error));
       case "again-new":
         if (call.spec.options?.waitForAvailable === false || call.cancelling !== null || call.abandoned)
-          return void this.#settle(call, error);
+          return this.#fail(call, error);
         // The rejection may be stored under the present id. A call that may have happened under its id keeps it; only a create is
         // told apart by its guid as well.
         if (!call.uncertain || call.spec.body.open) this.queue.dropId(call);
@@ -223,8 +224,20 @@ export class CallBook implements CallTaker, QueueOwner {
       case "reclaim":
         return void this.#reclaim(call, error);
       case "settle":
-        return this.#mismatched(call, error) ? this.queue.again(call) : void this.#settle(call, error);
+        return this.#mismatched(call, error) ? this.queue.again(call) : this.#fail(call, error);
     }
+  }
+
+  /** An error speaks of one attempt. A call whose earlier attempt may have been done ends by the log's word, or as unknown. */
+  #fail(call: Call, error: HoldfastError): void {
+    const { mutating, body, handle } = call.spec;
+    // A lock has gone with its handle.
+    const mayLast = body.lock ? handle?.status !== "lost" : mutating || body.write;
+    if (!call.uncertain || !mayLast) return void this.#settle(call, error);
+    if (call.slot === null) return void this.#settle(call, unknownOutcome("", error.message));
+    if (call.isAsking) return void this.#settle(call, neverKnown(this.#idText(call), error.message));
+    call.rejection = error;
+    this.queue.again(call);
   }
 
   /** The number was used up by a call that was thought not to have happened: a fresh call takes the next one. */
@@ -253,14 +266,14 @@ export class CallBook implements CallTaker, QueueOwner {
     if (body.close && call.uncertain && handle?.status !== "open")
       return void this.#settle(call, { id: call.id, close: {} });
     if (handle?.status !== "open" || ++call.reclaims > RECLAIMS_MAX || call.abandoned)
-      return void this.#settle(call, error);
+      return this.#fail(call, error);
     call.stage = "reclaiming";
     const isBack = await this.#owner.reclaim(handle).catch(() => null);
     if (call.stage !== "reclaiming") return;
     if (isBack === null || this.#isElsewhere(call)) return this.queue.again(call);
     // Rejected for the moment only, the handle is asked for again once the call is rejected again.
     if (!isBack && handle.status === "open") return this.queue.pause(call, retryAfter(error));
-    if (!isBack) return void this.#settle(call, error);
+    if (!isBack) return this.#fail(call, error);
     // The rejection may be stored under the present id, and the repeat would get it again. But what may have happened
     // under an id is asked for under that id and no other.
     if (!call.uncertain) this.queue.dropId(call);
@@ -338,16 +351,28 @@ export class CallBook implements CallTaker, QueueOwner {
     call.reject(unknownOutcome(requestId, why.message));
   }
 
-  /** The follow-up of a call was answered whose caller has left, or whose handle is in another session. */
+  /** The log has said what became of a call. */
   #resolved(call: Call, reply: v1.IResolveReply): void {
     // The cancel may have been lost with its node.
     if (reply.underWay && call.abandoned && call.spec.blocking)
       this.ask({ cancel: { request: call.requestId } }).catch(() => undefined);
     if (reply.underWay) return this.queue.pause(call, 0);
+    if (call.rejection !== null) return this.#confirmed(call, call.rejection, reply);
     if (!reply.known)
       return void (this.#isElsewhere(call) ? this.#transplant(call) : this.#settle(call, null));
     if (reply.response?.error) return void this.#settle(call, HoldfastError.fromDetail(reply.response.error));
     this.#settle(call, reply.response ?? {});
+  }
+
+  #confirmed(call: Call, rejection: HoldfastError, { known, response }: v1.IResolveReply): void {
+    // After a mismatch the response in the log may be that of another call.
+    if (known && rejection.code === ErrorCode.REQUEST_MISMATCH)
+      return void this.#settle(call, neverKnown(this.#idText(call), rejection.message));
+    if (known) return void this.#settle(call, response?.error ? rejection : (response ?? {}));
+    call.uncertain = call.repeated = false;
+    call.rejection = null;
+    if (this.#mismatched(call, rejection)) this.queue.again(call);
+    else this.#settle(call, rejection);
   }
 
   /** `result`: a response, an error, or null for an abandoned call that has not happened. */

@@ -88,6 +88,10 @@ export class Call {
   repeated = false;
   /** Its caller was told that the outcome is unknown; it is only followed up. */
   abandoned = false;
+  /** The error that ends it, once the log has confirmed that no earlier attempt was done. */
+  rejection: HoldfastError | null = null;
+  /** Its latest frame has asked what became of it, and was no attempt. */
+  isAsking = false;
   /** A cancel was sent, and the response to it is awaited. */
   cancelling: HoldfastError | null = null;
   /** How often its handle was taken up again because a node did not have it. */

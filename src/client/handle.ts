@@ -8,10 +8,9 @@ import { fromBigInt, v1 } from "../wire/index.js";
 import type { AccessOption, DispositionOption } from "./access.js";
 import type { CallOptions, CallSpec } from "./call.js";
 import type { HandleState } from "./handle-state.js";
-import { shareKey } from "../wire/share-key.js";
 import { listEntries } from "./listing.js";
 import type { Outcome } from "./outcomes.js";
-import { parsePath } from "./paths.js";
+import { pathInShare } from "./paths.js";
 
 /** A byte range; up to 2^64-1, so bigints are welcome. */
 export interface ByteRange {
@@ -311,7 +310,7 @@ export class Handle {
   }
 
   #named(target: string, { replace = false }: NameOptions) {
-    return { handle: this.#state.id, targetPath: this.#sameShare(target), replace };
+    return { handle: this.#state.id, targetPath: pathInShare(target, this.#state.share, this.path), replace };
   }
 
   /**
@@ -440,19 +439,6 @@ export class Handle {
 
   #chunkBytes(): number {
     return this.#state.home.info?.chunkBytesMax || 64 * 1024;
-  }
-
-  #sameShare(target: string): string {
-    const parsed = parsePath(target);
-    if (shareKey(parsed.share) !== shareKey(this.#state.share))
-      throw new HoldfastError(
-        ErrorCode.INVALID_PARAMETER,
-        `${target} is in another share than ${this.path}`,
-        {
-          next: "copy the file and remove the original",
-        },
-      );
-    return parsed.path;
   }
 }
 

@@ -89,7 +89,7 @@ export function unknownOutcome(requestId: string, why: string): HoldfastError {
 }
 
 /** The same where asking again is of no use. */
-export function neverKnown(requestId: string): HoldfastError {
-  const message = "it may or may not have happened: the cluster was restored or recovered meanwhile";
+export function neverKnown(requestId: string, why: string): HoldfastError {
+  const message = `it may or may not have happened: ${why}`;
   return new HoldfastError(ErrorCode.OUTCOME_UNKNOWN, message, { next: "check the file", requestId });
 }

@@ -16,7 +16,7 @@ import { listEntries } from "./listing.js";
 import { type NamedLock, type NamedLockOptions, NamedLocks } from "./named-lock.js";
 import { type DirectoryOptions, makeFilledDirectory, type NewFile } from "./new-directory.js";
 import type { Outcome } from "./outcomes.js";
-import { parsePath } from "./paths.js";
+import { parsePath, pathInShare } from "./paths.js";
 import { readContent, type ReadContentOptions, readTogether, type SmallFile } from "./read-content.js";
 import { type Content, writeContent, type WriteContentOptions } from "./write-content.js";
 
@@ -240,18 +240,15 @@ export class Session {
     );
   }
 
-  /** Renames within a share. */
+  /** Renames within a share, in one step: of several clients that rename one name, one succeeds. */
   async rename(
     from: string,
     to: string,
     options: CallOptions & { readonly replace?: boolean } = {},
   ): Promise<void> {
-    const handle = await this.open(from, { ...options, disposition: "open", access: 0x10000 | 0x80 });
-    try {
-      await handle.rename(to, options);
-    } finally {
-      await handle.close(options);
-    }
+    const source = parsePath(from);
+    const targetPath = pathInShare(to, source.share, from);
+    await this.#call({ rename: { ...source, targetPath, replace: options.replace === true } }, true, options);
   }
 
   /** Sets attributes of a file, a read-only one included. */

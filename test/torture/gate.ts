@@ -10,6 +10,8 @@ export class Gate {
   private away = false;
   /** The one address that is let through; null: all. */
   only: string | null = null;
+  /** True for a response that is lost. */
+  drops: (response: v1.IFileResponse) => boolean = () => false;
 
   constructor(
     private readonly sim: Simulation,
@@ -63,7 +65,7 @@ export class Gate {
     };
     if (this.away || (this.only !== null && this.only !== address)) return reject();
     stream = await inner.openFileStream(address, timeoutMs, {
-      onMessage: (message) => events.onMessage(message),
+      onMessage: (message) => (this.drops(message) ? undefined : events.onMessage(message)),
       onClosed: (reason) => {
         if (stream !== null) this.open.delete(stream);
         events.onClosed(reason);

@@ -1,0 +1,78 @@
+/** What a program is told of a call is what the share shows, beside other clients and through a crash. */
+import assert from "node:assert/strict";
+import type { HoldfastError, Session } from "../../src/client/index.js";
+import { TortureWorld } from "../torture/world.js";
+
+function inWorld(program: (world: TortureWorld) => Promise<void>): Promise<void> {
+  const world = new TortureWorld(1);
+  return world.drive(world.start().then(() => program(world)));
+}
+
+function told(call: Promise<unknown>): Promise<string> {
+  return call.then(
+    () => "success",
+    (error: HoldfastError) => error.codeName,
+  );
+}
+
+/** The next response of this kind is lost, and the session's node dies. */
+function crashBeforeResponse(world: TortureWorld, session: Session, kind: "write" | "lock"): void {
+  world.gateOf(session).drops = (response) => {
+    if (response[kind]) world.sim.after(100_000, () => world.node(session.owner)?.crash(false));
+    return !!response[kind];
+  };
+}
+
+describe("a call by path of the library", () => {
+  it("lets one of two workers claim a job by a rename", () =>
+    inWorld(async (world) => {
+      const workers = [await world.library("one"), await world.library("two")] as const;
+      await workers[0].writeFile("ca:/job", "work");
+      const results = await Promise.all(
+        workers.map((worker, i) => told(worker.rename("ca:/job", `ca:/job.of-${i}`))),
+      );
+      assert.deepEqual(results.toSorted(), ["OBJECT_NAME_NOT_FOUND", "success"]);
+      assert.equal(world.content(`job.of-${results.indexOf("success")}`), "work");
+    }));
+});
+
+describe("a call through a non-durable handle whose node dies before the response", () => {
+  const options = { disposition: "open-if", kind: "plain" } as const;
+
+  it("gets the offset of an append that was done", () =>
+    inWorld(async (world) => {
+      const session = await world.library("writer");
+      const handle = await session.open("ca:/log", options);
+      await handle.append(Buffer.from("first;"));
+      crashBeforeResponse(world, session, "write");
+      assert.equal(await handle.append(Buffer.from("second")), 6);
+      assert.equal(handle.isOpen, false);
+      assert.equal(world.content("log"), "first;second");
+    }));
+
+  it("gets FILE_CLOSED for an append that never arrived", () =>
+    inWorld(async (world) => {
+      const session = await world.library("writer");
+      const handle = await session.open("ca:/log", options);
+      world.node(session.owner)?.crash(false);
+      assert.equal(await told(handle.append(Buffer.from("line"))), "FILE_CLOSED");
+      assert.equal(world.content("log"), "");
+    }));
+
+  it("gets FILE_CLOSED for a lock, which has gone with the handle", () =>
+    inWorld(async (world) => {
+      const session = await world.library("locker");
+      const handle = await session.open("ca:/log", options);
+      crashBeforeResponse(world, session, "lock");
+      assert.equal(await told(handle.lock({ offset: 0, length: 1 })), "FILE_CLOSED");
+    }));
+
+  it("gets OUTCOME_UNKNOWN for a write at an offset, of which the log knows nothing", () =>
+    inWorld(async (world) => {
+      const session = await world.library("writer");
+      const handle = await session.open("ca:/log", options);
+      crashBeforeResponse(world, session, "write");
+      assert.equal(await told(handle.write(0, Buffer.from("line"))), "OUTCOME_UNKNOWN");
+      assert.equal(world.content("log"), "line");
+    }));
+});
