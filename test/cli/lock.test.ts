@@ -15,7 +15,11 @@ describe("a command under a lock", function () {
   let directory = "";
   let file = "";
   const wrappers: ChildProcess[] = [];
+  let said: string[] = [];
+  const guarded = (words: string[], lock: HeldLock, lifeMs: number) =>
+    runGuarded({ words, descriptors: [], say: (line) => said.push(line) }, lock, lifeMs);
   beforeEach(() => {
+    said = [];
     directory = mkdtempSync(join(tmpdir(), "holdfast-job-"));
     file = join(directory, "pid");
   });
@@ -53,39 +57,48 @@ describe("a command under a lock", function () {
   }
 
   /** A process that runs the job under a lock which stays confirmed for as long as that process runs. */
-  function wrapper(script: string, onTerminal = false): ChildProcess {
+  function wrapper(script: string): ChildProcess {
     const code = `
       import { runGuarded } from ${JSON.stringify(new URL("../../src/cli/lock/guarded.js", import.meta.url).href)};
-      process.stdin.isTTY = ${onTerminal};
       const lock = { name: "nightly", token: 7, lost: new AbortController().signal, leftMs: () => 2000 };
-      await runGuarded(["sh", "-c", process.argv[1]], lock, 2000);`;
+      await runGuarded({ words: ["sh", "-c", process.argv[1]], descriptors: [], say() {} }, lock, 2000);`;
     const child = spawn(process.execPath, ["--input-type=module", "-e", code, script], { detached: true });
     wrappers.push(child);
     return child;
   }
 
   it("ends with its own exit code, or as a shell tells of its signal", async () => {
-    const ending = (...command: string[]) => runGuarded(command, held(), LIFE_MS);
+    const ending = (...command: string[]) => guarded(command, held(), LIFE_MS);
     assert.deepEqual(await ending("sh", "-c", "exit $HOLDFAST_TOKEN"), { code: 7 });
     assert.deepEqual(await ending("sh", "-c", "kill -KILL $$"), { code: 137 });
     const none = await ending("/nowhere/to/be/found");
     assert.equal("notStarted" in none && (none.notStarted as NodeJS.ErrnoException).code, "ENOENT");
   });
 
-  it("takes along what it has left in the background, but no daemon", async () => {
-    const wait = `until [ -e ${file} ]; do sleep 0.01; done`;
-    assert.deepEqual(await runGuarded(["sh", "-c", `${stubborn()} & ${wait}`], held(), LIFE_MS), { code: 0 });
-    assert.equal(runs(await started()), false);
+  it("waits for what it has left in the background, but for no daemon", async () => {
+    const late = `(sleep 0.2; echo 1 > ${file}) &`;
+    assert.deepEqual(await guarded(["sh", "-c", late], held(), LIFE_MS), { code: 0 });
+    assert.ok(existsSync(file));
     rmSync(file);
-    await runGuarded(["sh", "-c", `setsid ${stubborn()} & ${wait}`], held(), LIFE_MS);
+    await guarded(["sh", "-c", `setsid ${stubborn()} &`], held(), LIFE_MS);
     const daemon = await started();
     assert.ok(runs(daemon));
     process.kill(daemon, "SIGKILL");
+    assert.deepEqual(said, []);
+  });
+
+  it("names what it terminates when the lock is lost after the command's end", async () => {
+    const lock = held();
+    const ending = guarded(["sh", "-c", `${stubborn()} &`], lock, LIFE_MS);
+    const pid = await started();
+    lock.revoke();
+    assert.deepEqual(await ending, { lost: "the cluster has revoked the lock" });
+    assert.match(said.join(), new RegExp(`terminated .*\\(pid ${pid}\\)`));
   });
 
   it("is killed once the lock runs out, also where its shell ends at SIGTERM and its child does not", async () => {
     let leftMs = LIFE_MS;
-    const ending = runGuarded(
+    const ending = guarded(
       ["sh", "-c", `${stubborn()}; true`],
       held(() => leftMs),
       LIFE_MS,
@@ -98,7 +111,7 @@ describe("a command under a lock", function () {
 
   it("is killed when the lock is revoked, with a child that has left its session and its environment", async () => {
     const lock = held();
-    const ending = runGuarded(["sh", "-c", `env -i setsid ${stubborn()} & wait`], lock, LIFE_MS);
+    const ending = guarded(["sh", "-c", `env -i setsid ${stubborn()} & wait`], lock, LIFE_MS);
     const pid = await started();
     lock.revoke();
     assert.deepEqual(await ending, { lost: "the cluster has revoked the lock" });
@@ -106,7 +119,7 @@ describe("a command under a lock", function () {
   });
 
   it("is not started under a lock that is about to run out", async () => {
-    const ending = await runGuarded(
+    const ending = await guarded(
       ["touch", file],
       held(() => 100),
       LIFE_MS,
@@ -114,13 +127,9 @@ describe("a command under a lock", function () {
     assert.deepEqual([Object.keys(ending), existsSync(file)], [["lost"], false]);
   });
 
-  for (const [signal, onTerminal] of [
-    ["SIGKILL", false],
-    ["SIGKILL", true],
-    ["SIGSTOP", false],
-  ] as const)
-    it(`ends after a ${signal} to the wrapper's group${onTerminal ? ", on a terminal" : ""}`, async () => {
-      const child = wrapper(`setsid ${stubborn()} & wait`, onTerminal);
+  for (const signal of ["SIGKILL", "SIGSTOP"] as const)
+    it(`ends after a ${signal} to the wrapper's group`, async () => {
+      const child = wrapper(`setsid ${stubborn()} & wait`);
       await once(child, "spawn");
       const pid = await started();
       assert.ok(child.pid);

@@ -4,9 +4,11 @@ import { ErrorCode, HoldfastError, type NamedLock, type Session } from "../../cl
 import { openSession } from "../connect.js";
 import { parseDuration, usageError, type CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
-import { runGuarded } from "../lock/guarded.js";
+import { type Ending, runGuarded } from "../lock/guarded.js";
+import { inheritedDescriptors, isUnderNohup } from "../lock/inheritance.js";
 import { lockPath } from "../../wire/named-locks.js";
 import { quoted } from "../../wire/shell.js";
+import { millisecondsOf } from "../../wire/typed-values.js";
 
 /** Options of `holdfast lock`. */
 export interface LockCommandOptions {
@@ -22,6 +24,7 @@ const LIFE_MS_MAX = 300_000;
 /** After so long the user is told what the command waits for. */
 const TELL_MS = 1_000;
 const SLOW_MS = 3_000;
+const LAST_TRY_MS = 5_000;
 const NOT_FOUND = 127;
 const NOT_RUNNABLE = 126;
 
@@ -37,6 +40,15 @@ export async function lockAndRun(
       `lock ${name}: there is no command to run`,
       `write holdfast lock ${quoted(name)} -- COMMAND`,
     );
+  if (process.argv.slice(-command.length).some((word, i) => word !== command[i]))
+    throw usageError(
+      `lock ${name}: an option stands among the words of the command`,
+      `write holdfast lock ${quoted(name)} [OPTIONS] -- COMMAND`,
+    );
+  const descriptors = inheritedDescriptors();
+  if (isUnderNohup()) process.on("SIGHUP", () => {});
+  // A message that cannot be written, as after a hangup, must not end the job.
+  process.stderr.on("error", () => {});
   const lifeMs = parseDuration(options.life, "--life");
   if (lifeMs < LIFE_MS_MIN || lifeMs > LIFE_MS_MAX)
     throw usageError(`--life ${options.life} is not between 5s and 5m`, "write --life 30s");
@@ -57,7 +69,10 @@ export async function lockAndRun(
     const lock = await acquire(context, session, { name, target, waitMs, shared: options.shared === true });
     const holdEndsMs = performance.now() + holdMs;
     process.off("SIGINT", interrupted).off("SIGTERM", interrupted);
-    const code = await run(context, { ...lock, name }, command, lifeMs);
+    const job = { words: command, descriptors, say: (line: string) => context.say(line) };
+    const ending = await runGuarded(job, { ...lock, name }, lifeMs);
+    const code = exitCodeOf(context, ending, name, command);
+    if ("code" in ending && ending.isInterrupted) return code;
     process.once("SIGINT", interrupted).once("SIGTERM", interrupted);
     while (performance.now() < holdEndsMs && !lock.lost.aborted)
       await sleep(Math.min(holdEndsMs - performance.now(), TELL_MS));
@@ -69,7 +84,7 @@ export async function lockAndRun(
 
 function durationOf(text: string | undefined, flag: string): number | undefined {
   if (text === undefined) return undefined;
-  return text === "0" ? 0 : parseDuration(text, flag);
+  return text === "0" || millisecondsOf(text) === 0 ? 0 : parseDuration(text, flag);
 }
 
 /** The name as the library takes it. */
@@ -89,24 +104,29 @@ interface Wanted {
 
 async function acquire(context: CliContext, session: Session, wanted: Wanted): Promise<NamedLock> {
   const { name, target, waitMs, shared } = wanted;
+  const untilMs = performance.now() + waitMs;
+  const tryLock = (deadlineMs: number) =>
+    session.tryLock(target, { shared, deadlineMs }).catch((error: unknown) => {
+      const { code } = HoldfastError.from(error);
+      if (waitMs > 0 && code === ErrorCode.FILE_NOT_AVAILABLE) return null;
+      throw IN_VAIN.has(code) ? outage(name) : error;
+    });
+  // However short the wait is, a free lock is taken.
+  const free = await tryLock(context.timeoutMs);
+  if (free !== null) return free;
+  const deadlineMs = untilMs - performance.now();
+  if (deadlineMs <= 0) throw taken(name);
   const timer = setTimeout(() => {
-    if (waitMs > TELL_MS) context.say(`${name} is held by another client: waiting. See holdfast locks`);
+    if (deadlineMs > TELL_MS) context.say(`${name} is held by another client: waiting. See holdfast locks`);
   }, TELL_MS);
   try {
-    const untilMs = performance.now() + waitMs;
-    // However short the wait is, a free lock is taken.
-    const free = await session.tryLock(target, { shared }).catch((error: unknown) => {
-      if (waitMs > 0 && HoldfastError.from(error).code === ErrorCode.FILE_NOT_AVAILABLE) return null;
-      throw error;
-    });
-    const deadlineMs = untilMs - performance.now();
-    if (free === null && deadlineMs <= 0) throw taken(name);
-    return (
-      free ??
-      (await session.lock(target, { shared, deadlineMs }).catch((error: unknown) => {
-        throw IN_VAIN.has(HoldfastError.from(error).code) ? taken(name) : error;
-      }))
-    );
+    return await session.lock(target, { shared, deadlineMs });
+  } catch (error) {
+    if (!IN_VAIN.has(HoldfastError.from(error).code)) throw error;
+    // A wait runs out in an outage too. Only a response shows that the lock is still held.
+    const last = await tryLock(Math.min(context.timeoutMs, LAST_TRY_MS));
+    if (last === null) throw taken(name);
+    return last;
   } finally {
     clearTimeout(timer);
   }
@@ -125,20 +145,22 @@ function taken(name: string): HoldfastError {
   );
 }
 
-async function run(
-  context: CliContext,
-  lock: NamedLock,
-  command: readonly string[],
-  lifeMs: number,
-): Promise<number> {
-  const ending = await runGuarded(command, lock, lifeMs);
+function outage(name: string): HoldfastError {
+  return new HoldfastError(
+    ErrorCode.NO_QUORUM,
+    `the cluster did not respond to the request for ${name}; nothing was run`,
+    { next: "holdfast status" },
+  );
+}
+
+function exitCodeOf(context: CliContext, ending: Ending, name: string, command: readonly string[]): number {
   if ("notStarted" in ending) {
     context.say(`holdfast: ${command[0]} cannot be run: ${ending.notStarted.message}`);
     return (ending.notStarted as NodeJS.ErrnoException).code === "ENOENT" ? NOT_FOUND : NOT_RUNNABLE;
   }
   if ("code" in ending) return ending.code;
   context.say(
-    `holdfast: lock ${lock.name} was lost, and ${command[0]} was terminated: ${ending.lost}. Next: check how far it got`,
+    `holdfast: lock ${name} was lost, and ${command[0]} was terminated: ${ending.lost}. Next: check how far it got`,
   );
   return EXIT.unavailable;
 }

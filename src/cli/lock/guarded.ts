@@ -5,24 +5,34 @@ import { constants } from "node:os";
 import { fileURLToPath } from "node:url";
 import type { NamedLock } from "../../client/index.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { printable } from "../../wire/format.js";
+import { GroupWitness } from "./group-witness.js";
 import type { GuardOrder } from "./guard-main.js";
-import { GRACE_MS, hostMs, Job } from "./job.js";
+import { isUnderNohup, type Launch, withOriginalBytes } from "./inheritance.js";
+import { GRACE_MS, hasTerminal, hostMs, Job, type Process } from "./job.js";
 
 /** How a command ended: with an exit code as shells say it, by the loss of its lock, or before it began. */
-export type Ending = { readonly code: number } | { readonly lost: string } | { readonly notStarted: Error };
+export type Ending =
+  | { readonly code: number; readonly isInterrupted?: boolean }
+  | { readonly lost: string }
+  | { readonly notStarted: Error };
 
 export type HeldLock = Pick<NamedLock, "name" | "token" | "lost" | "leftMs">;
 
-/** A terminal sends these to everybody in front of it by itself. */
-const OF_TERMINAL: ReadonlySet<NodeJS.Signals> = new Set(["SIGINT", "SIGQUIT"]);
-const PASSED_ON = [
-  "SIGTERM",
-  "SIGHUP",
-  "SIGUSR1",
-  "SIGUSR2",
-  "SIGINT",
-  "SIGQUIT",
-] as const satisfies NodeJS.Signals[];
+export interface Command {
+  /** The last arguments of this process. */
+  readonly words: readonly string[];
+  /** Those above 2 that it inherits. */
+  readonly descriptors: readonly number[];
+  readonly say: (line: string) => void;
+}
+
+/** These go to the whole job, and the others to the command alone. */
+const STOPPING: readonly NodeJS.Signals[] = ["SIGTERM", "SIGHUP", "SIGINT", "SIGQUIT"];
+const PASSED_ON: readonly NodeJS.Signals[] = [...STOPPING, "SIGUSR1", "SIGUSR2"];
+/** So long after the command's end, the user is told which processes keep the lock. */
+const TELL_MS = 3_000;
+const NAMED_MAX = 8;
 
 /** The job gets SIGTERM and SIGKILL when these parts of the lock's life are left. */
 const TERM_AT = 0.45;
@@ -30,12 +40,9 @@ const KILL_AT = 0.15;
 const CHECKS_PER_LIFE = 50;
 
 /** Runs a command while the lock is held. Resolves when the command has ended, with all that it has started. */
-export async function runGuarded(
-  command: readonly string[],
-  lock: HeldLock,
-  lifeMs: number,
-): Promise<Ending> {
+export async function runGuarded(command: Command, lock: HeldLock, lifeMs: number): Promise<Ending> {
   const job = new Job(`HOLDFAST_JOB_${randomBytes(8).toString("hex")}`);
+  const onTerminal = await hasTerminal();
   const guard = await startGuard(job);
   const tell = (order: GuardOrder) => guard.stdin?.write(`${JSON.stringify(order)}\n`);
   let killAtMs = 0;
@@ -52,20 +59,30 @@ export async function runGuarded(
     lost = isRevoked
       ? "the cluster has revoked the lock"
       : `no node has responded for ${Math.round(lifeMs / 2_000)} s`;
-    ending = job.end(() => killAtMs);
+    ending = job.end(() => killAtMs).then((signalled) => sayTerminated(command, signalled));
   };
   const timer = setInterval(check, lifeMs / CHECKS_PER_LIFE);
   lock.lost.addEventListener("abort", check);
   try {
     check();
     if (lost !== "") return { lost };
-    const ended = await run(command, lock, job, (pid) => tell({ pid }));
+    const ended = await run({
+      job,
+      command,
+      onTerminal,
+      env: {
+        ...process.env,
+        HOLDFAST_LOCK: lock.name,
+        HOLDFAST_TOKEN: String(lock.token),
+        [job.marker]: "1",
+      },
+      onStarted: (pid) => tell({ pid }),
+      killAtMs: () => killAtMs,
+      isLost: () => lost !== "",
+    });
     // If this process was stopped, the guard may be what has ended the command.
     check();
-    if (lost !== "") return { lost };
-    const graceEndsMs = hostMs() + GRACE_MS;
-    await job.end(() => Math.min(graceEndsMs, killAtMs), true);
-    return ended;
+    return lost === "" ? ended : { lost };
   } finally {
     await ending;
     clearInterval(timer);
@@ -93,35 +110,92 @@ async function startGuard({ marker }: Job): Promise<ChildProcess> {
   );
 }
 
-/** Without a terminal the command is a session of its own. Signals go on to it. */
-async function run(
-  [program = "", ...args]: readonly string[],
-  { name, token }: HeldLock,
-  job: Job,
-  onStarted: (pid: number) => void,
-): Promise<Ending> {
-  const alone = process.stdin.isTTY !== true;
-  const env = { ...process.env, HOLDFAST_LOCK: name, HOLDFAST_TOKEN: String(token), [job.marker]: "1" };
-  const child = spawn(program, args, { stdio: "inherit", detached: alone, env });
-  const ended = new Promise<Ending>((resolve) => {
-    child.once("error", (notStarted) => resolve({ notStarted }));
-    child.once("exit", (code, signal) =>
-      resolve({ code: code ?? 128 + (signal === null ? 0 : constants.signals[signal]) }),
-    );
-  });
-  const { pid } = child;
-  if (pid === undefined) return ended;
-  const forward = (signal: NodeJS.Signals) => {
-    try {
-      if (alone || !OF_TERMINAL.has(signal)) process.kill(alone ? -pid : pid, signal);
-    } catch {
-      // It has ended meanwhile.
-    }
+interface Run {
+  readonly job: Job;
+  readonly command: Command;
+  readonly onTerminal: boolean;
+  readonly env: NodeJS.ProcessEnv;
+  readonly onStarted: (pid: number) => void;
+  /** By `hostMs`: when the lock allows the job no more time. */
+  readonly killAtMs: () => number;
+  readonly isLost: () => boolean;
+}
+
+/** Runs the command, and waits for what it leaves behind. Without a terminal the command is a session of its own. */
+async function run({ job, command, onTerminal, env, onStarted, killAtMs, isLost }: Run): Promise<Ending> {
+  const witness = onTerminal ? new GroupWitness() : null;
+  const ignoresHangup = isUnderNohup();
+  const words = [...(ignoresHangup && onTerminal ? ["nohup", "--"] : []), ...command.words];
+  let child: ChildProcess | undefined;
+  let isInterrupted = false;
+  /** A signal that came after the command's end. */
+  let late: NodeJS.Signals | undefined;
+  const onSignal = async (signal: NodeJS.Signals) => {
+    const isRunning = child?.exitCode === null && child.signalCode === null;
+    const hasArrived = await witness?.gotItToo();
+    if (signal === "SIGHUP" && ignoresHangup) return;
+    if (!STOPPING.includes(signal)) return void (hasArrived || child?.kill(signal));
+    isInterrupted = true;
+    if (!isRunning) late = signal;
+    else if (!hasArrived) await job.signal(signal);
   };
-  for (const signal of PASSED_ON) process.on(signal, forward);
-  onStarted(pid);
-  await job.began(pid, alone);
-  return ended.finally(() => {
-    for (const signal of PASSED_ON) process.off(signal, forward);
+  const listener = (signal: NodeJS.Signals) => void onSignal(signal);
+  for (const signal of PASSED_ON) process.on(signal, listener);
+  try {
+    child = start(withOriginalBytes({ words, env }, command.words.length), command.descriptors, !onTerminal);
+    const ended = endOf(child);
+    if (child.pid === undefined) return await ended;
+    onStarted(child.pid);
+    await job.began(child.pid, !onTerminal);
+    const ending = await ended;
+    await waitForRest(job, command, () => late !== undefined || isLost());
+    if (!("code" in ending)) return ending;
+    if (late === undefined) return isInterrupted ? { ...ending, isInterrupted } : ending;
+    const graceEndsMs = hostMs() + GRACE_MS;
+    const signalled = await job.end(() => Math.min(graceEndsMs, killAtMs()), true);
+    sayTerminated(command, signalled);
+    return { code: ending.code || (signalled.length > 0 ? codeOf(late) : 0), isInterrupted };
+  } finally {
+    for (const signal of PASSED_ON) process.off(signal, listener);
+    witness?.close();
+  }
+}
+
+function start({ words, env }: Launch, descriptors: readonly number[], detached: boolean): ChildProcess {
+  const [program = "", ...args] = words;
+  const stdio = Array.from({ length: Math.max(2, ...descriptors) + 1 }, (_, fd) =>
+    fd <= 2 || descriptors.includes(fd) ? fd : "ignore",
+  );
+  return spawn(program, args, { stdio, detached, env });
+}
+
+function endOf(child: ChildProcess): Promise<Ending> {
+  return new Promise((resolve) => {
+    // A signal that cannot be sent is an error too.
+    child.on("error", (notStarted) => child.pid === undefined && resolve({ notStarted }));
+    child.once("exit", (code, signal) => resolve({ code: signal === null ? (code ?? 0) : codeOf(signal) }));
   });
+}
+
+function codeOf(signal: NodeJS.Signals): number {
+  return 128 + constants.signals[signal];
+}
+
+async function waitForRest(job: Job, { words, say }: Command, givesUp: () => boolean): Promise<void> {
+  const tellAtMs = hostMs() + TELL_MS;
+  await job.finished(() => givesUp() || hostMs() >= tellAtMs);
+  if (givesUp() || hostMs() < tellAtMs) return;
+  const left = await job.attached();
+  if (left.length > 0) say(`${words[0]} has ended: keeping the lock, and waiting for ${listed(left)}`);
+  await job.finished(givesUp);
+}
+
+function sayTerminated({ say }: Command, signalled: readonly Process[]): void {
+  if (signalled.length > 0) say(`holdfast: terminated ${listed(signalled)}`);
+}
+
+function listed(processes: readonly Process[]): string {
+  const named = processes.slice(0, NAMED_MAX).map(({ name, pid }) => `${printable(name)} (pid ${pid})`);
+  const more = processes.length - named.length;
+  return `${named.join(", ")}${more > 0 ? ` and ${more} more` : ""}`;
 }

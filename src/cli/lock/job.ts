@@ -11,10 +11,12 @@ export function hostMs(): number {
   return Number(process.hrtime.bigint() / 1_000_000n);
 }
 
-interface Process {
+export interface Process {
   readonly pid: number;
+  readonly name: string;
   readonly parent: number;
   readonly session: number;
+  readonly hasTerminal: boolean;
   /** In ticks since the boot. With the pid it names the process for good. */
   readonly started: number;
 }
@@ -36,24 +38,51 @@ export class Job {
   /** `isLeader`: the command has a session of its own. */
   async began(pid: number, isLeader: boolean): Promise<void> {
     this.pid = pid;
+    if (isLeader) this.session = pid;
     const [command, self] = await Promise.all([processOf(String(pid)), processOf("self")]);
     if (command !== null) this.known.set(pid, command.started);
-    this.session = isLeader ? pid : (self?.session ?? 0);
+    if (!isLeader) this.session = self?.session ?? 0;
   }
 
-  /** Sends SIGTERM, and SIGKILL from `killAtMs` on. Resolves when nothing is left. `sparesDaemons`: those with a session of their own. */
-  async end(killAtMs: () => number, sparesDaemons = false): Promise<void> {
-    const asked = new Set<number>();
+  /** The job's processes without its daemons, which have a session of their own. */
+  async attached(): Promise<Process[]> {
+    const search = async () => (await this.processes()).filter(({ session }) => session === this.session);
+    const found = await search();
+    // One search misses the child of a process that forks and ends meanwhile.
+    return found.length > 0 ? found : search();
+  }
+
+  /** Resolves when only daemons are left, or when `givesUp` says so. */
+  async finished(givesUp: () => boolean): Promise<void> {
+    for (let [one] = await this.attached(); one !== undefined; [one] = await this.attached()) {
+      // A search reads about every process of the host, so one process is watched for as long as it stays.
+      for (let now: Process | null = one; now?.started === one.started && now.session === one.session; ) {
+        if (givesUp()) return;
+        await sleep(POLL_MS);
+        now = await processOf(String(one.pid));
+      }
+    }
+  }
+
+  /** Sends a signal to all but the daemons. */
+  async signal(name: NodeJS.Signals): Promise<void> {
+    if (this.session === this.pid) signal(-this.pid, name);
+    else for (const { pid } of await this.attached()) signal(pid, name);
+  }
+
+  /** Sends SIGTERM, and SIGKILL from `killAtMs` on. Resolves when nothing is left, with the processes that it has signalled. */
+  async end(killAtMs: () => number, sparesDaemons = false): Promise<Process[]> {
+    const asked = new Map<number, Process>();
     const outOfReach = new Set<number>();
     for (;;) {
-      const left = (await this.processes()).filter(
-        ({ pid, session }) => !outOfReach.has(pid) && (!sparesDaemons || session === this.session),
-      );
-      if (left.length === 0) return;
+      const found = await (sparesDaemons ? this.attached() : this.processes());
+      const left = found.filter(({ pid }) => !outOfReach.has(pid));
+      if (left.length === 0) return [...asked.values()].filter(({ pid }) => !outOfReach.has(pid));
       const isLate = hostMs() >= killAtMs();
-      for (const { pid } of left) {
+      for (const each of left) {
+        const { pid } = each;
         if ((isLate || !asked.has(pid)) && !signal(pid, isLate ? "SIGKILL" : "SIGTERM")) outOfReach.add(pid);
-        asked.add(pid);
+        asked.set(pid, each);
       }
       await sleep(POLL_MS);
     }
@@ -81,18 +110,25 @@ export class Job {
   }
 }
 
+/** Whether this process has a controlling terminal, whatever its standard streams are. */
+export async function hasTerminal(): Promise<boolean> {
+  return (await processOf("self"))?.hasTerminal === true;
+}
+
 /** Null: it has ended. */
 async function processOf(name: string): Promise<Process | null> {
   const stat = await readFile(`/proc/${name}/stat`, "latin1").catch(() => "");
   // The fields of proc_pid_stat(5) from the third on. The second is a name, which may hold anything.
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-  const [state, parent, , session] = fields;
+  const [state, parent, , session, terminal] = fields;
   const isZombie = state === "Z" && fields[17] === "1";
   if (stat === "" || isZombie) return null;
   return {
     pid: Number.parseInt(stat),
+    name: stat.slice(stat.indexOf("(") + 1, stat.lastIndexOf(")")),
     parent: Number(parent),
     session: Number(session),
+    hasTerminal: terminal !== "0",
     started: Number(fields[19]),
   };
 }

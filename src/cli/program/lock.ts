@@ -7,8 +7,11 @@ const HELP = `The command gets a fencing token in HOLDFAST_TOKEN, a number that 
 each holder. Storage that rejects smaller tokens is safe from a former holder
 that was suspended and resumes.
 
-Exit codes: the command's own; 124 timed out waiting for the lock; 4 the lock was
-lost and the command was killed; 126 and 127 the command cannot be run.`;
+The lock is kept until the command and its children have ended.
+
+Exit codes: the command's own; 124 timed out waiting for the lock; 4 the cluster
+is unavailable, or the lock was lost and the command was killed; 126 and 127 the
+command cannot be run.`;
 
 /** `lock`. */
 export function addLock(program: Command): void {
