@@ -28,7 +28,8 @@ const ALLOWED: { readonly [B in Body]?: (command: NonNullable<v1.ICommand[B]>) =
     if (!node) return "node is missing";
     if (!fitsNumber(node.incarnation) || !node.incarnation)
       return "node.incarnation must be a number from 1 to 2^53-1";
-    const { serverLeaseMsMin: min, serverLeaseMsMax: max } = limits;
+    // The configuration has checked the lease of a member's node, which may be shorter.
+    const [min, max] = [node.foreign ? limits.serverLeaseMsMin : 1, limits.serverLeaseMsMax];
     if (node.leaseMs && (node.leaseMs < min || node.leaseMs > max))
       return `node.leaseMs must be from ${min} to ${max}, and is ${node.leaseMs}`;
     return labelProblem("name", node.name);

@@ -214,7 +214,7 @@ export class LeasePromises {
     return null;
   }
 
-  /** A foreign file server may have chosen its own lease. */
+  /** The lease with which the node has registered. One that has named none gets that of this coordinator. */
   leaseMsOf(name: string): number {
     return this.state().node(name)?.leaseMs || this.config.leaseMs;
   }

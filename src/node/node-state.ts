@@ -49,6 +49,7 @@ export interface NodeView
   readonly domain?: Pick<Domain, "conditions" | "kerberos"> | undefined;
   readonly rights: Pick<Rights, "digest" | "conditions">;
   readonly virtualIps: ReportsConditions;
+  readonly backup?: ReportsConditions;
   stopping(): boolean;
 }
 
@@ -106,6 +107,7 @@ export function nodeState(view: NodeView): v1.INodeState {
     level: NEWEST_LEVEL,
     clusterLevel: clusterVersionOf(replica.state.cluster()),
     clusterUid: replica.state.cluster().uid,
+    formerUids: replica.state.cluster().formerUids,
     usersDigest: view.users.digest,
     hasUsers: view.users.inFile.size > 0 || replica.state.users()[Symbol.iterator]().next().done !== true,
     rightsDigest: view.rights.digest,
@@ -144,6 +146,7 @@ export function conditionsOf(view: NodeView): Condition[] {
     ...(view.certificates?.conditions() ?? []),
     ...conditionIf("WATCHDOG_FAULT", view.watchdog.problem()),
     ...conditionIf("USERS_FILE_INVALID", view.users.problem),
+    ...(view.backup?.conditions() ?? []),
     ...view.rights.conditions(),
     ...conditionIf("USERS_IGNORED", ignoredUsers(config, replica.state)),
     ...(view.domain?.conditions() ?? []),

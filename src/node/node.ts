@@ -5,6 +5,7 @@ import { NodeNotes } from "../admin-server/node-notes.js";
 import { adminHandlers, unary } from "../admin-server/service.js";
 import { EventRing } from "../admin-server/event-ring.js";
 import { openAuditLog } from "./audit-log.js";
+import { BackupResult } from "./backup-result.js";
 import { watchdogClient } from "./watchdog.js";
 import { Certificates, dialSecurity } from "./certificates.js";
 import { startConsole } from "./console.js";
@@ -258,6 +259,7 @@ async function assemble(
     domain,
     rights,
     virtualIps,
+    backup: new BackupResult(config.data),
     stopping: () => stopping,
   };
   const ownState = () => virtualIps.addTo(nodeState(view));

@@ -202,6 +202,7 @@ async function startFileNode(parts: FileNodeParts, grpc: GrpcServer, role: Coord
       grpcAddress: config.advertise.grpc,
       httpAddress: config.advertise.http,
       labels,
+      leaseMs: config.options.leaseMs,
       get shares() {
         return served.names;
       },

@@ -67,6 +67,8 @@ export const CONDITIONS = {
   CERTIFICATE_UNUSABLE: row("error", "The certificate files have changed, and the node cannot use them. It keeps the previous ones.", "correct the files; the node reloads them"),
   CONFIG_INVALID: row("error", "The configuration file has changed and is invalid. The previous permissions remain in effect.", "holdfast node --config FILE --check"),
   RESTART_NEEDED: row("warning", "The configuration file has a change that a node reads only at its start.", "restart the nodes, one at a time"),
+  BACKUP_FAILED: row("warning", "The last hourly snapshot on a node's host has failed.", "journalctl -u holdfast-backup, on its host"),
+  BACKUP_OVERDUE: row("warning", "The hourly snapshot on a node's host has not run for three hours.", "systemctl status holdfast-backup.timer, on its host"),
   SETTING_IGNORED: row("warning", "A setting in the configuration has no effect.", "correct or remove the setting"),
 
   // Users.

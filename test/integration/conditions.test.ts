@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { chmodSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdirSync, readFileSync, renameSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse, stringify } from "yaml";
 import { askInTurn } from "../../src/admin/ask.js";
@@ -27,6 +27,7 @@ describe("a condition is in status, its JSON, the console, the events and the me
   let cluster: TestCluster;
   const configs = new Map<string, string>();
   const path = (name: string) => join(cluster.folder, name);
+  const backupResult = () => join(cluster.node("n3").data, "backup-result");
   const asked = () => ({ endpoints: cluster.endpoints.split(","), timeoutMs: WITHIN_MS });
 
   before(async () => {
@@ -179,6 +180,21 @@ describe("a condition is in status, its JSON, the console, the events and the me
           cluster.node("n3").config,
           (configs.get("n3") ?? "").replace(cluster.node("n2").grpc, "127.0.0.1:1"),
         ),
+    },
+    {
+      what: "a backup that has failed",
+      brings: { BACKUP_FAILED: "node/n3" },
+      begin: () => writeFileSync(backupResult(), "exit-code\n"),
+      end: () => writeFileSync(backupResult(), "success\n"),
+    },
+    {
+      what: "a backup timer that no longer runs",
+      brings: { BACKUP_OVERDUE: "node/n3" },
+      begin() {
+        writeFileSync(backupResult(), "success\n");
+        utimesSync(backupResult(), 0, Date.now() / 1_000 - 4 * 3_600);
+      },
+      end: () => writeFileSync(backupResult(), "success\n"),
     },
     {
       what: "a pause",

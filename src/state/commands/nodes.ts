@@ -125,7 +125,7 @@ function update(node: NodeRow, given: v1.INodeRecord): void {
 function nodeUp(tx: Tx, node: NodeRow, given: v1.INodeRecord): void {
   // They hold for the whole incarnation: a lease that got shorter would break the promises that are running.
   const chooses = node.r.foreign && tx.has("orderedKeys");
-  node.r.leaseMs = chooses ? (given.leaseMs ?? 0) : 0;
+  node.r.leaseMs = chooses || tx.has("registeredLeases") ? (given.leaseMs ?? 0) : 0;
   node.r.handsOverKeys = chooses && given.handsOverKeys === true;
   node.r.keySequence = 0;
   node.r.status = v1.NodeStatus.NODE_UP;
