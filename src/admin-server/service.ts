@@ -15,7 +15,7 @@ import { toServiceError } from "../wire/grpc-errors.js";
 import type { v1 } from "../wire/index.js";
 import { rewordEvent } from "../wire/reword.js";
 import { closeHandle } from "./close-handle.js";
-import { listKeys, removeServer } from "./keys.js";
+import { changeKeys, listKeys, removeServer } from "./keys.js";
 import { listFailovers, listHandles, listLocks, listNodes, listOperations, listSessions } from "./lists.js";
 import { explain } from "./explain/index.js";
 import type { LeaderLog } from "./explain/leader-log.js";
@@ -84,6 +84,8 @@ export function adminHandlers(parts: AdminParts): UntypedServiceImplementation {
       await replica.readBarrier(deadline());
       return removeServer(() => replica.state, request, command);
     }),
+    RemoveKeys: unary((removeKeys: v1.IRemoveKeys) => changeKeys(replica.state, { removeKeys }, command)),
+    DropIntents: unary((dropIntents: v1.IDropIntents) => changeKeys(replica.state, { dropIntents }, command)),
     ListFailovers: unary(
       read((request, view) => ({
         failovers: listFailovers(replica.state, request).failovers?.map(view.failover) ?? [],

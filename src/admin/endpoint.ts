@@ -19,6 +19,8 @@ export interface AdminCalls {
   ListWaits: [v1.IListRecordsRequest, Decoded<v1.IListWaitsReply>];
   ListKeys: [v1.IListKeysRequest, Decoded<v1.IListKeysReply>];
   RemoveServer: [v1.IRemoveServerRequest, Decoded<v1.IRemoveServerReply>];
+  RemoveKeys: [v1.IRemoveKeys, Decoded<v1.ICommandResult>];
+  DropIntents: [v1.IDropIntents, Decoded<v1.ICommandResult>];
   ListFailovers: [v1.IListRecordsRequest, Decoded<v1.IListFailoversReply>];
   ListOperations: [v1.IListRecordsRequest, Decoded<v1.IListOperationsReply>];
   PlanTransfer: [v1.ITransferRequest, Decoded<v1.ITransferPlan>];

@@ -91,10 +91,15 @@ const ALLOWED: { readonly [B in Body]?: (command: NonNullable<v1.ICommand[B]>) =
   requestDelegation: (c) => fenced(c) ?? (c.share || c.path ? labelProblem("share", c.share) : null),
   useDelegation: (c) => fenced(c) ?? optionalGuidProblem("parentKey", c.parentKey),
   returnDelegation: fenced,
-  claimKey: (c) => keyed(c) ?? ofNode(c) ?? bytesProblem("state", c.state, limits.keyStateBytesMax),
+  claimKey: (c) =>
+    keyed(c) ??
+    ofNode(c) ??
+    bytesProblem("state", c.state, limits.keyStateBytesMax) ??
+    bytesProblem("intent", c.intent, limits.keyStateBytesMax),
   storeKey: (c) => keyed(c) ?? ofNode(c) ?? bytesProblem("state", c.state, limits.keyStateBytesMax),
   releaseKey: (c) => keyed(c) ?? ofNode(c),
   handOverKey: (c) => keyed(c) ?? ofNode(c),
+  reportUnresolved: (c) => ofNode(c) ?? labelProblem("reason", c.reason),
   freezeSession: fenced,
   moveSession: (c) => fenced(c) ?? (c.forced === true ? "forced is for operators" : null),
   notePauses: (c) => ofNode(c) ?? counted("pauses", c.pauses, limits.batchCommandsMax),

@@ -16,6 +16,7 @@ import { Departures } from "./departures.js";
 import { FailureDetector } from "./failure-detector.js";
 import { Fencing, type FencingHost } from "./fencing.js";
 import { HeartbeatRelay } from "./heartbeat-relay.js";
+import { keyConditions, keyVersionProblem } from "./key-checks.js";
 import { keyPage } from "./key-pages.js";
 import { LaggingNodes } from "./lagging-nodes.js";
 import { LeasePromises, type Revocation } from "./lease-promises.js";
@@ -308,10 +309,8 @@ export class Coordinator {
   }
 
   /** A member of an earlier version could not apply it. */
-  private versionProblem({ handOverKey, batch }: v1.ICommand): v1.IErrorDetail | null {
-    const isNew = handOverKey ?? batch?.commands?.some((inner) => inner.handOverKey);
-    if (!isNew || supports(this.replica.state.cluster(), "orderedKeys")) return null;
-    return errorDetail(ErrorCode.NO_CHANGE, "no transfer waits for a resume key below cluster version 13");
+  private versionProblem(command: v1.ICommand): v1.IErrorDetail | null {
+    return keyVersionProblem(this.replica.state, command);
   }
 
   /** Rejects a node that would lose its lease again at once: its member was removed, or cannot follow the log. */
@@ -405,7 +404,8 @@ export class Coordinator {
           ofNode(node),
         ),
       );
-    return [...this.fencing.conditions(), ...ungranted];
+    const ofKeys = this.replica.leader().isLeader ? keyConditions(this.replica.state) : [];
+    return [...this.fencing.conditions(), ...ungranted, ...ofKeys];
   }
 
   /** A stream of heartbeats ended, of the incarnation that sent the last one on it. */

@@ -4,6 +4,7 @@ import { v1 } from "../wire/index.js";
 import { hex } from "../wire/format.js";
 import { isBelow, parentOf, streamsDirectory } from "../wire/paths.js";
 import { sameBytes } from "../wire/same-bytes.js";
+import { keyGroupProblem } from "./key-checks.js";
 
 /**
  * Answers a query from the local state, which is as fresh as `revision` says. The response belongs to the asker: nothing in
@@ -36,7 +37,10 @@ function liveResponse(query: v1.IStateQuery, state: StateView, revision: number)
   if (query.fileOf?.length) return { revision, deletePending: state.isDeletePending(query.fileOf) };
   if (query.posixHandle?.length) return { revision, preview: state.posixHandle(query.posixHandle) };
   if (query.lock) return { revision, conflict: state.testLock(query.lock) };
-  if (query.key) return keyResponse(state, query.key, revision);
+  if (query.key) {
+    const error = keyGroupProblem(state, query);
+    return error === null ? keyResponse(state, query.key, revision) : { revision, error };
+  }
   if (query.file) return fileResponse(state, query.file, revision);
   if (query.nodes) return { revision, nodes: [...state.nodes()], members: [...state.members()] };
   if (query.owned) return ownedResponse(state, query.owned, revision);

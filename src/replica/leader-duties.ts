@@ -33,7 +33,7 @@ export function doDuties(member: Member): void {
     duties.underWay = false;
     if (result.error) member.log.debug({ error: result.error }, "a periodic leader task failed");
     // Clients wait for the rest of a takeover: it goes on at once, not at the next tick.
-    else if (continuesTakeover(command)) doDuties(member);
+    else if (continuesTakeover(command) || leavesKeysDue(command)) doDuties(member);
   });
 }
 
@@ -93,4 +93,9 @@ function advanceTime({ machine, duties, clock }: Member): v1.ICommand | null {
 function continuesTakeover(command: v1.ICommand): boolean {
   const first = command.batch?.commands?.[0] ?? command;
   return Boolean(first.continueTakeover ?? first.moveKeys);
+}
+
+/** Resume keys may expire faster than one batch in each tick removes them. */
+function leavesKeysDue({ batch }: v1.ICommand): boolean {
+  return Boolean(batch?.commands?.[DUE_BATCH_MAX - 1]?.expireKey);
 }

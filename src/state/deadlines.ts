@@ -1,6 +1,6 @@
 /** Something that has to be looked at, at the earliest at some cluster time. */
 export interface Timed {
-  /** When it is in the queue for; Infinity: it is not. Bookkeeping of the queue. */
+  /** When the row is due; Infinity: it is not. Bookkeeping of the queue. */
   scheduledMs: number;
 }
 
@@ -10,6 +10,8 @@ export interface Timed {
  */
 export class Deadlines<T extends Timed> {
   #heap: { atMs: number; row: T }[] = [];
+  /** Rows that were forgotten since the heap was last built. */
+  #forgotten = 0;
 
   /** Looks at `row` at `atMs` or earlier. */
   schedule(row: T, atMs: number): void {
@@ -26,6 +28,16 @@ export class Deadlines<T extends Timed> {
     }
   }
 
+  /** Lets go of a row that is deleted. Only a leader takes rows, so a follower's queue would otherwise keep all of them. */
+  forget(row: T): void {
+    if (row.scheduledMs === Number.POSITIVE_INFINITY) return;
+    row.scheduledMs = Number.POSITIVE_INFINITY;
+    if (2 * ++this.#forgotten < this.#heap.length) return;
+    this.#forgotten = 0;
+    this.#heap = this.#heap.filter((entry) => entry.row.scheduledMs === entry.atMs);
+    for (let i = (this.#heap.length >> 1) - 1; i >= 0; i--) this.#sink(i);
+  }
+
   /** Time of the earliest entry, outdated or not. */
   earliestMs(): number {
     return this.#heap[0]?.atMs ?? Number.POSITIVE_INFINITY;
@@ -40,7 +52,7 @@ export class Deadlines<T extends Timed> {
       const last = heap.pop() as { atMs: number; row: T };
       if (heap.length > 0) {
         heap[0] = last;
-        this.#sink();
+        this.#sink(0);
       }
       // A row that was scheduled again for an earlier time has left this entry behind.
       if (top.row.scheduledMs !== top.atMs) continue;
@@ -49,10 +61,9 @@ export class Deadlines<T extends Timed> {
     }
   }
 
-  #sink(): void {
+  #sink(from: number): void {
     const heap = this.#heap;
-    let i = 0;
-    for (;;) {
+    for (let i = from; ; ) {
       const left = 2 * i + 1;
       if (left >= heap.length) return;
       const right = left + 1;

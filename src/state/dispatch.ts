@@ -15,6 +15,7 @@ import { setBlob, setDisposition } from "./commands/contents.js";
 import { requestDelegation, returnDelegation, useDelegation } from "./commands/delegations.js";
 import { downgradeHandle } from "./commands/downgrades.js";
 import { beginEffect, finishEffect } from "./commands/effects.js";
+import { dropIntents, removeKeys, reportUnresolved } from "./commands/key-repairs.js";
 import { handOverKey, moveKeys, recallKeys } from "./commands/key-transfers.js";
 import { claimKey, expireKey, releaseKey, storeKey } from "./commands/keys.js";
 import { ackLease, breakLeasesCommand, expireBreak, noteRecalls } from "./commands/leases.js";
@@ -100,6 +101,9 @@ const HANDLERS: Handlers = {
   recallKeys,
   handOverKey,
   moveKeys,
+  reportUnresolved,
+  dropIntents,
+  removeKeys,
   beginOperation,
   freezeSession,
   moveSession: moveSessionCommand,

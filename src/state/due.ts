@@ -1,4 +1,5 @@
 import { v1 } from "../wire/index.js";
+import { keyEndMs } from "../wire/key-end.js";
 import { limits } from "../wire/limits.js";
 import { bytesOf } from "./ids.js";
 import type { Store, TimedRow } from "./store.js";
@@ -95,10 +96,9 @@ function collectBreak(lease: LeaseRow, nowMs: number, commands: v1.ICommand[]): 
 }
 
 function collectKey(key: KeyRow, nowMs: number, commands: v1.ICommand[]): number {
-  if (key.deadlineMs === 0) return Number.POSITIVE_INFINITY;
-  if (key.deadlineMs <= nowMs)
-    commands.push({ expireKey: { key: key.key, epoch: key.epoch, deadlineMs: key.deadlineMs } });
-  return key.deadlineMs;
+  const deadlineMs = keyEndMs(key);
+  if (deadlineMs <= nowMs) commands.push({ expireKey: { key: key.key, epoch: key.epoch, deadlineMs } });
+  return deadlineMs;
 }
 
 /** The session itself, or those of its handles whose own deadline has passed. */
@@ -126,6 +126,6 @@ function collectSession(session: SessionRow, nowMs: number, limit: number, comma
 export function firstLookMs(row: TimedRow): number {
   if (row instanceof LeaseRow)
     return row.r.breaking && !row.r.stored ? row.r.breakDeadlineMs : Number.POSITIVE_INFINITY;
-  if (row instanceof KeyRow) return row.deadlineMs === 0 ? Number.POSITIVE_INFINITY : row.deadlineMs;
+  if (row instanceof KeyRow) return keyEndMs(row);
   return row.handles.size === 0 && row.r.connected ? Number.POSITIVE_INFINITY : 0;
 }

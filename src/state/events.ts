@@ -76,10 +76,12 @@ export const EventKind = {
   keyClaimed: "key-claimed",
   /** A resume key has a new owner: [new owner], and [former owner] if that is still up. */
   keyMoved: "key-moved",
-  /** An operator's transfer asks for a resume key: [owner], who finishes what it does under the key and hands it over. */
+  /** A transfer or a peer's claim asks for a resume key: [owner], who finishes what it does under the key and hands it over. */
   keyRecalled: "key-recalled",
   keyReleased: "key-released",
   keyExpired: "key-expired",
+  /** An operator has given up an unfinished effect of a resume key. */
+  keyIntentDropped: "key-intent-dropped",
   failover: "failover",
   operationBegun: "operation-begun",
   operationMoved: "operation-moved",

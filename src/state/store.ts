@@ -61,6 +61,7 @@ export class Store {
   /** Notes that a row is deleted. */
   drop(row: Row): void {
     row.gone = true;
+    if ("scheduledMs" in row) this.deadlines.forget(row as TimedRow);
     this.journal.touch(row);
   }
 

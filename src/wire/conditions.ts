@@ -31,6 +31,7 @@ export const CONDITIONS = {
   VIRTUAL_IP_UNHELD: row("error", "No host has a virtual IP, so the clients that use it reach no node.", "systemctl status keepalived, on each host"),
   VIRTUAL_IP_DUPLICATED: row("error", "Several hosts have one virtual IP, which breaks clients' connections.", "allow VRRP (IP protocol 112) between the hosts"),
   FAILOVERS_PAUSED: row("warning", "An operator has paused failovers. The sessions of a node that is down wait for it.", "holdfast resume"),
+  KEY_INTENT_UNRESOLVED: row("warning", "A server cannot settle an unfinished effect, so its resume key serves no further request.", "holdfast keys --unresolved, then holdfast explain key KEY"),
   USERS_DIFFER: row("warning", "The nodes have different users files, so a user may be rejected after a failover.", "copy one file to every node"),
   RIGHTS_DIFFER: row("warning", "The users or writers of a share differ between nodes, and each node enforces its own.", "make the configurations the same"),
   SHARES_DIFFER: row("warning", "The nodes serve different shares, or serve them with different settings.", "compare holdfast shares list -o yaml at each node"),

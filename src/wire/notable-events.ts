@@ -24,6 +24,7 @@ export const NOTABLE_KINDS: readonly string[] = [
   "handle-forced-closed",
   "handle-expired",
   "key-expired",
+  "key-intent-dropped",
   "failover",
   "operation-begun",
   "operation-ended",

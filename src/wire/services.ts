@@ -100,6 +100,8 @@ export const services = {
     CancelOperation: [v1.OperationRequest, v1.OperationRecord],
     ScheduleNode: [v1.ScheduleNode, v1.CommandResult],
     RemoveServer: [v1.RemoveServerRequest, v1.RemoveServerReply],
+    RemoveKeys: [v1.RemoveKeys, v1.CommandResult],
+    DropIntents: [v1.DropIntents, v1.CommandResult],
     MoveLeader: [v1.MoveLeaderRequest, v1.MoveLeaderReply],
     MoveAddresses: [v1.MoveAddressesRequest, v1.MoveAddressesReply],
     ListMembers: [v1.ListRecordsRequest, v1.ListMembersReply],

@@ -30,7 +30,7 @@ describe("the authorization table", () => {
 
   it("has a row for each log command, query, file request, field of an open and SMB command", () => {
     same(COMMANDS, fieldsOf("Command"));
-    same(QUERIES, fieldsOf("StateQuery"), ["stale"]);
+    same(QUERIES, fieldsOf("StateQuery"), ["stale", "keyGroup"]);
     same(FILE_REQUESTS, fieldsOf("FileRequest"), [
       "id",
       "context",
@@ -58,7 +58,9 @@ describe("the authorization table", () => {
       "COPY",
     ]);
     assert.deepEqual(
-      open(COMMANDS, "client").filter((name) => !/Key$|Effect$|^batch|^registerNode|^nodeDown/.test(name)),
+      open(COMMANDS, "client").filter(
+        (name) => !/Key$|Effect$|^batch|^registerNode|^nodeDown|^reportUnresolved/.test(name),
+      ),
       [],
     );
   });

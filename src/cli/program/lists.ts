@@ -1,5 +1,6 @@
 import { type Command, Option } from "commander";
 import type { ListFilters } from "../commands/filters.js";
+import type { KeyFilters } from "../commands/keys.js";
 import type { CliContext } from "../context.js";
 import { action, atLeastOne } from "./action.js";
 import { addCommand } from "./help.js";
@@ -48,14 +49,36 @@ export function addLists(program: Command): void {
         (await import("../commands/keys.js")).removeServer(context, server, o.dropKeys ?? false),
       ),
     );
-  list(
+  const keys = list(
     "keys",
     "List resume keys with their owner and epoch",
     async () => (await import("../commands/keys.js")).keys,
   )
     .option("--group <group>", "only of the file servers in this group")
     .option("--prefix <text>", "only keys that begin with this")
-    .option("--show-state", "also show what is stored under each key");
+    .option("--show-state", "also show what is stored under each key")
+    .option("--unresolved", "only keys with an intent that their server cannot resolve");
+  addCommand(keys, "remove [key]", {
+    does: "Show a resume key, or those that the options select, and delete them",
+    examples: ["holdfast keys remove counters/c", "holdfast keys remove --prefix payments/ --yes"],
+    globals: "cluster+output",
+  })
+    .option("--node <name>", "the keys of this server")
+    .option("--group <group>", "the keys of this group")
+    .option("--prefix <text>", "the keys that begin with this")
+    .option("--yes", "do not ask for confirmation")
+    .action(
+      action<[string | undefined, KeyFilters]>(async (context, key, o) =>
+        (await import("../commands/keys.js")).removeKeys(context, key, { ...keys.opts<KeyFilters>(), ...o }),
+      ),
+    );
+  addCommand(keys, "drop-intent <key>", {
+    does: "Give up the effect that blocks a resume key; its request counts as not done",
+    examples: ["holdfast keys drop-intent counters/c"],
+    globals: "cluster+output",
+  }).action(
+    action<[string]>(async (context, key) => (await import("../commands/keys.js")).dropIntent(context, key)),
+  );
   list(
     "sessions",
     "List sessions with their owner, epoch and state",

@@ -2,6 +2,7 @@ import { v1 } from "../../wire/index.js";
 import { EventKind } from "../events.js";
 import { EffectRow, effectRecord } from "../tables/records.js";
 import type { Tx } from "../tx.js";
+import { restartTtl } from "./key-expiry.js";
 
 /** Announces an effect. */
 export function addEffect(tx: Tx, record: v1.IEffectRecord): EffectRow {
@@ -12,6 +13,7 @@ export function addEffect(tx: Tx, record: v1.IEffectRecord): EffectRow {
   if (session !== undefined && tx.has("replaysByName")) row.r.clientGuid = session.r.clientGuid;
   tx.store.effects.add(row);
   tx.store.touch(row);
+  if (row.r.key !== "") restartTtl(tx, tx.store.keys.byName.get(row.r.key));
   return row;
 }
 
@@ -19,6 +21,7 @@ export function addEffect(tx: Tx, record: v1.IEffectRecord): EffectRow {
 export function dropEffect(tx: Tx, effect: EffectRow): void {
   tx.store.effects.remove(effect);
   tx.store.drop(effect);
+  if (effect.r.key !== "") restartTtl(tx, tx.store.keys.byName.get(effect.r.key));
   tx.wake(effect.r.share, effect.r.path, effect.r.fileId);
   if (effect.r.targetPath !== "") tx.wake(effect.r.share, effect.r.targetPath, effect.r.targetFileId);
 }
