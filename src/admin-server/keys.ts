@@ -25,6 +25,22 @@ export async function listKeys(
   return { keys, owners: owners.map(view.node), nextPageToken: nextKey };
 }
 
+/** Proposes an operator's command on keys, once every member can apply it. */
+export function changeKeys(
+  state: StateView,
+  command: Pick<v1.ICommand, "removeKeys" | "dropIntents">,
+  propose: (command: v1.ICommand) => Promise<v1.ICommandResult>,
+): Promise<v1.ICommandResult> {
+  if (supports(state.cluster(), "keyLifetimes")) return propose(command);
+  throw new HoldfastError(
+    ErrorCode.NOT_SUPPORTED,
+    "keys and intents are removed from cluster version 14 on",
+    {
+      next: "holdfast status -o wide shows the older member",
+    },
+  );
+}
+
 /** Forgets a foreign file server that is gone for good. `propose` throws a rejection. */
 export async function removeServer(
   state: () => StateView,

@@ -1,5 +1,6 @@
 import type { Decoded } from "../wire/decoded.js";
 import { v1 } from "../wire/index.js";
+import { keyEndMs } from "../wire/key-end.js";
 
 export type KeyRow = ReturnType<typeof keyRow>;
 
@@ -7,6 +8,7 @@ export type KeyRow = ReturnType<typeof keyRow>;
 export function keyRow(key: Decoded<v1.IResumeKeyRecord>, page: Decoded<v1.IListKeysReply>) {
   const owner = page.owners.find(({ name }) => name === key.owner);
   const isOwned = owner?.status === v1.NodeStatus.NODE_UP && owner.incarnation === key.ownerIncarnation;
+  const endMs = keyEndMs(key);
   return {
     key: key.key,
     owner: key.owner,
@@ -16,7 +18,7 @@ export function keyRow(key: Decoded<v1.IResumeKeyRecord>, page: Decoded<v1.IList
     epoch: key.epoch,
     version: key.version,
     state: isOwned ? "owned" : "orphaned",
-    expiresInMs: key.deadlineMs === 0 ? null : Math.max(0, key.deadlineMs - page.clusterTimeMs),
+    expiresInMs: endMs === Infinity ? null : Math.max(0, endMs - page.clusterTimeMs),
     changedRevision: key.changedRevision,
   };
 }

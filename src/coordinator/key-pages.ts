@@ -2,6 +2,7 @@ import type { View } from "../access/views.js";
 import { groupOf, type StateView } from "../state/index.js";
 import type { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
+import { unresolvedKeys } from "./key-checks.js";
 
 /** Keys examined between two yields to the event loop. */
 const SLICE = 20_000;
@@ -20,12 +21,14 @@ export async function keyPage(
   const isWanted = (node: v1.INodeRecord) =>
     view.hasKeysOf(node.name) && (typeof query.group !== "string" || groupOf(node) === query.group);
   const owners = new Set([...state.nodes()].filter(isWanted).map(({ name }) => name));
+  const only = query.unresolved ? unresolvedKeys(state) : undefined;
   let names = new Set<string>();
   /** Names after this one cannot be on the page. */
   let last: string | undefined;
   let examined = 0;
   for (const { key, owner } of state.keyHeads(query.node ?? "")) {
     if (++examined % SLICE === 0) await pause();
+    if (only?.has(key) === false) continue;
     if (key <= after || (last !== undefined && key > last) || !key.startsWith(prefix) || !owners.has(owner))
       continue;
     if (names.add(key).size <= 2 * size) continue;

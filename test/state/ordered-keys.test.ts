@@ -133,8 +133,9 @@ describe("commands on a resume key", () => {
   });
 
   it("take no key of a group that is denied to the caller, orphaned or not", () => {
-    const world = servers("s2");
-    world.register("s1", 1, { foreign: true, labels: { group: "mail" } });
+    const world = servers();
+    for (const name of ["s1", "s2"]) world.register(name, 1, { foreign: true, labels: { group: "mail" } });
+    world.ok({ scheduleNode: { node: "s2", cordoned: true } });
     world.ok(claim("s1", 1));
     assertCode(
       world.run(claim("s2", 1, { expectEpoch: 1, deniedGroups: ["mail"] })),

@@ -4,6 +4,7 @@ import { EventKind, groupOf, isInItem, isPeerOf, type KeyHead, type NodeRecord }
 import { HoldfastError } from "../../wire/errors.js";
 import { count, num } from "../../wire/format.js";
 import { v1 } from "../../wire/index.js";
+import { keyEndMs } from "../../wire/key-end.js";
 import { quoted } from "../../wire/shell.js";
 import { isOperationStep, operationStep, reply, span, step, stepOf } from "./text.js";
 import type { ExplainWorld, Step } from "./world.js";
@@ -51,13 +52,20 @@ function textOf({ kind, text, key }: v1.IEvent): string {
 
 function keyStateOf(world: ExplainWorld, key: v1.IResumeKeyRecord): Verdict {
   const owner = world.state.node(key.owner ?? "") as NodeRecord;
-  if (owner.status !== v1.NodeStatus.NODE_UP || owner.incarnation !== key.ownerIncarnation) {
-    const expires = key.deadlineMs ? `expires in ${span(key.deadlineMs - world.nowMs)}` : "does not expire";
+  const endMs = keyEndMs(key);
+  const expires = endMs === Infinity ? "" : ` It expires in ${span(Math.max(0, endMs - world.nowMs))}.`;
+  if (owner.status !== v1.NodeStatus.NODE_UP || owner.incarnation !== key.ownerIncarnation)
     return {
-      text: `orphaned, since its owner ${owner.name} has ended. It ${expires}.`,
+      text: `orphaned, since its owner ${owner.name} has ended.${expires || " It does not expire."}`,
       next: `start a server of ${groupText(owner)}`,
     };
-  }
+  const effects = world.state.effectsOfKey(key.key ?? "");
+  const blocking = effects.find(({ unresolved }) => unresolved);
+  if (blocking !== undefined)
+    return {
+      text: `blocked, since ${owner.name} cannot resolve the intent of effect ${blocking.id}: ${blocking.unresolved}`,
+      next: `repair that, and ${owner.name} goes on by itself; or give the effect up: holdfast keys drop-intent ${quoted(key.key ?? "")}`,
+    };
   const moving = [...world.state.operations()].find(
     ({ state, items }) => state === "running" && items.some((item) => isInItem(key as KeyHead, item)),
   );
@@ -67,8 +75,11 @@ function keyStateOf(world: ExplainWorld, key: v1.IResumeKeyRecord): Verdict {
       next: `holdfast ops wait ${quoted(moving.id)}`,
     };
   return {
-    text: `owned by ${owner.name}${owner.grpcAddress && ` at ${owner.grpcAddress}`}, of ${groupText(owner)}.`,
-    next: "no action needed",
+    text: `owned by ${owner.name}${owner.grpcAddress && ` at ${owner.grpcAddress}`}, of ${groupText(owner)}.${expires}`,
+    next:
+      effects.length === 0
+        ? "no action needed"
+        : `wait for the effect; if it does not end, see the log of ${owner.name}`,
   };
 }
 

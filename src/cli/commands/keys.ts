@@ -1,9 +1,13 @@
 import { askInTurn, pages } from "../../admin/ask.js";
 import { type KeyRow, keyRow } from "../../admin/keys.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { count, duration, printable } from "../../wire/format.js";
+import { limits } from "../../wire/limits.js";
+import { consent } from "../ask.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
-import { type Column, figure, printListing, printResponse } from "../output.js";
+import { type Column, figure, printListing, printResponse, renderTable } from "../output.js";
+import { requestedBy } from "./schedule.js";
 
 /** Options of `holdfast keys`. */
 export interface KeyFilters {
@@ -11,6 +15,7 @@ export interface KeyFilters {
   readonly group?: string;
   readonly prefix?: string;
   readonly showState?: boolean;
+  readonly unresolved?: boolean;
 }
 
 type Row = KeyRow & { readonly data?: string; readonly dataBase64?: string };
@@ -34,24 +39,72 @@ const DATA: Column<Row> = {
 
 /** `holdfast keys`. */
 export async function keys(context: CliContext, filters: KeyFilters): Promise<number> {
-  const { node = "", group = null, prefix = "", showState: withState = false } = filters;
-  const request = { stale: context.stale, query: { node, group, prefix, withState } };
+  const { rows, revision } = await select(context, filters);
+  const isFiltered = filters.node || filters.prefix || filters.group !== undefined || filters.unresolved;
+  printListing(context, {
+    kind: "KeyList",
+    columns: filters.showState ? [...COLUMNS, DATA] : COLUMNS,
+    rows,
+    extra: { revision },
+    empty: isFiltered ? "no such resume keys" : "no resume keys. Next: docs/coding/file-servers.md",
+  });
+  return EXIT.ok;
+}
+
+async function select(context: CliContext, filters: KeyFilters): Promise<{ rows: Row[]; revision: number }> {
+  const { node = "", group = null, prefix = "", showState: withState = false, unresolved = false } = filters;
+  const request = { stale: context.stale, query: { node, group, prefix, withState, unresolved } };
   const rows: Row[] = [];
   let revision = 0;
   for await (const page of pages(context, "ListKeys", request)) {
     revision = page.revision;
     for (const key of page.keys) rows.push({ ...keyRow(key, page), ...(withState && dataOf(key.state)) });
   }
-  printListing(context, {
-    kind: "KeyList",
-    columns: withState ? [...COLUMNS, DATA] : COLUMNS,
-    rows,
-    extra: { revision },
-    empty:
-      node || prefix || group !== null
-        ? "no such resume keys"
-        : "no resume keys. Next: docs/coding/file-servers.md",
-  });
+  return { rows, revision };
+}
+
+/** `holdfast keys remove`. */
+export async function removeKeys(
+  context: CliContext,
+  name: string | undefined,
+  options: KeyFilters & { readonly yes?: boolean },
+): Promise<number> {
+  const { node, group, prefix = "" } = options;
+  if (!name && !node && !prefix && group === undefined)
+    throw new HoldfastError(
+      ErrorCode.INVALID_ARGUMENT,
+      "name a key, or select keys with --prefix, --group or --node",
+    );
+  const selected = await select(context, { ...options, prefix: name || prefix });
+  const rows = selected.rows.filter(({ key }) => key.startsWith(prefix) && (!name || key === name));
+  if (rows.length === 0)
+    throw new HoldfastError(ErrorCode.NO_CHANGE, "no such resume keys", { next: "holdfast keys" });
+  context.say(renderTable(COLUMNS, rows, false, context.width).trimEnd());
+  await consent(
+    `Delete ${count(rows.length, "resume key")}? A repeated request then runs again.`,
+    options.yes ?? false,
+  );
+  let removed = 0;
+  for (let i = 0; i < rows.length; i += limits.keysPerEntryMax) {
+    const keys = rows
+      .slice(i, i + limits.keysPerEntryMax)
+      .map(({ key, epoch, version }) => ({ key, epoch, version }));
+    const { takeover } = await askInTurn(context, "RemoveKeys", { keys, requestedBy: requestedBy() });
+    removed += takeover?.keys ?? 0;
+  }
+  const kept = rows.length - removed;
+  printResponse(context, { kind: "KeyRemoval", removed, kept }, `removed ${count(removed, "resume key")}`);
+  if (kept === 0) return EXIT.ok;
+  context.say(
+    `kept ${count(kept, "key")} with a later change or an unfinished effect. Next: holdfast explain key KEY`,
+  );
+  return EXIT.precondition;
+}
+
+/** `holdfast keys drop-intent`. */
+export async function dropIntent(context: CliContext, key: string): Promise<number> {
+  await askInTurn(context, "DropIntents", { key, requestedBy: requestedBy() });
+  printResponse(context, { kind: "IntentDrop", key }, `the intent under ${printable(key)} is dropped`);
   return EXIT.ok;
 }
 

@@ -5,8 +5,9 @@ import type { v1 } from "../../wire/index.js";
 import { EventKind } from "../events.js";
 import { inOrder, keyFence } from "../steps/key-fence.js";
 import { keyOperations, transferKey, transferOf } from "../steps/key-operations.js";
-import { isOrphaned, keyEvent, removeKey } from "../steps/key-rows.js";
+import { isOrphaned, keyEvent, moveKey, removeKey } from "../steps/key-rows.js";
 import { bequeath, countInTakeover, endKeyTakeover, hasKeysWaiting } from "../steps/key-takeover.js";
+import { isPeerOf } from "../steps/placement.js";
 import type { KeyRow } from "../tables/resume-keys.js";
 import { fail, type Tx } from "../tx.js";
 
@@ -30,7 +31,7 @@ export function recallKeys(tx: Tx, command: Decoded<v1.IRecallKeys>): v1.IComman
   return {};
 }
 
-/** The owner's consent to a transfer. Nothing else moves a key away from a server that holds its lease, but for a claim by epoch. */
+/** The owner's consent to a transfer or a claim. Nothing else moves a key away from a server that holds its lease. */
 export function handOverKey(tx: Tx, command: Decoded<v1.IHandOverKey>): v1.ICommandResult {
   const found = keyFence(tx, command.key, command.node, command.nodeIncarnation, command.epoch);
   return "error" in found ? found : inOrder(tx, found.row, command, handOver, handOver);
@@ -38,8 +39,10 @@ export function handOverKey(tx: Tx, command: Decoded<v1.IHandOverKey>): v1.IComm
 
 function handOver(tx: Tx, key: KeyRow): v1.ICommandResult {
   const transfer = transferOf(tx.store, keyOperations(tx.store), key);
-  if (transfer === null) return fail(ErrorCode.NO_CHANGE, `no transfer waits for resume key "${key.key}"`);
-  transferKey(tx, key, transfer);
+  const [owner, claimant] = [key.owner, key.recalledBy].map((name) => tx.store.nodes.get(name));
+  if (transfer !== null) transferKey(tx, key, transfer);
+  else if (owner && claimant?.up && isPeerOf(claimant.r, owner.r)) moveKey(tx, key, claimant);
+  else return fail(ErrorCode.NO_CHANGE, `no transfer waits for resume key "${key.key}"`);
   return { key: { key: key.key, owner: key.owner, epoch: key.epoch } };
 }
 

@@ -1,10 +1,13 @@
 import type { Decoded } from "../../wire/decoded.js";
 import { ErrorCode } from "../../wire/errors.js";
-import type { v1 } from "../../wire/index.js";
+import { v1 } from "../../wire/index.js";
+import { keyEndMs } from "../../wire/key-end.js";
 import { limits } from "../../wire/limits.js";
 import { EventKind } from "../events.js";
 import { own } from "../ids.js";
+import { addEffect } from "../steps/effect-rows.js";
 import { checkNode } from "../steps/fence.js";
+import { restartTtl } from "../steps/key-expiry.js";
 import { inOrder, keyFence, overtaken } from "../steps/key-fence.js";
 import { isOrphaned, keyEvent, moveKey, noteSequence, removeKey } from "../steps/key-rows.js";
 import { countInTakeover } from "../steps/key-takeover.js";
@@ -15,8 +18,10 @@ import { KeyRow } from "../tables/resume-keys.js";
 import { fail, failed, type Tx } from "../tx.js";
 import { bytesProblem, keyProblem, type Problem } from "../validate.js";
 
+const RECALL_POLL_MS = 100;
+
 /**
- * A file server takes a resume key: a new one, one whose owner is dead, or, naming its epoch, one that its owner gives up.
+ * A file server takes a resume key: a new one, or one of its group whose owner is dead. By naming the epoch it asks a living owner.
  * A key that exists keeps its state: the new owner reads it in the response.
  */
 export function claimKey(tx: Tx, command: Decoded<v1.IClaimKey>): v1.ICommandResult {
@@ -25,7 +30,11 @@ export function claimKey(tx: Tx, command: Decoded<v1.IClaimKey>): v1.ICommandRes
   const rejected = checkNode(tx, node, incarnation);
   if (rejected !== null) return failed(rejected);
   const key = command.key;
-  const problem = keyProblem(key) ?? bytesProblem("state", command.state, limits.keyStateBytesMax);
+  const hasLifetimes = tx.has("keyLifetimes");
+  const problem =
+    keyProblem(key) ??
+    bytesProblem("state", command.state, limits.keyStateBytesMax) ??
+    (hasLifetimes ? bytesProblem("intent", command.intent, limits.keyStateBytesMax) : null);
   if (problem !== null) return problem;
   const row = tx.store.keys.byName.get(key);
   const claimant = tx.store.nodes.get(node) as NodeRow;
@@ -34,6 +43,10 @@ export function claimKey(tx: Tx, command: Decoded<v1.IClaimKey>): v1.ICommandRes
     return fail(ErrorCode.PERMISSION_DENIED, `resume key "${key}" is of a group that ${node} is not in`);
   const latest = claimant.r.keySequence;
   noteSequence(tx, claimant, command.sequence);
+  if (hasLifetimes && groupOf(owner.r) !== groupOf(claimant.r))
+    return fail(ErrorCode.PERMISSION_DENIED, `resume key "${key}" is of a group that ${node} is not in`, {
+      next: "all groups share one name space: begin each key with the name of its group",
+    });
   if (row?.owner === node && row.ownerIncarnation === incarnation)
     return inOrder(tx, row, command, owned, owned);
   // The key that would remember this server's later commands is gone, or another's.
@@ -44,19 +57,61 @@ export function claimKey(tx: Tx, command: Decoded<v1.IClaimKey>): v1.ICommandRes
   const orphaned = isOrphaned(tx.store, row);
   const expected = command.expectEpoch;
   const allowed = expected === 0 ? orphaned : expected === row.epoch;
-  if (!allowed)
-    return fail(
+  if (!allowed) {
+    const rejection = fail(
       expected === 0 ? ErrorCode.NOT_OWNER : ErrorCode.STALE_EPOCH,
       `resume key "${key}" is owned by ${row.owner} at epoch ${row.epoch}`,
       { owner: tx.store.address(row.owner), epoch: row.epoch },
     );
+    // With the state, a peer can give a stored response.
+    return hasLifetimes ? { ...rejection, key: row.toRecord() } : rejection;
+  }
+  if (hasLifetimes && !orphaned) return recall(tx, row, owner, claimant);
   moveKey(tx, row, claimant);
   if (orphaned) countInTakeover(tx, owner, claimant);
-  return { key: row.toRecord() };
+  return granted(tx, row, command);
 }
 
-function owned(_tx: Tx, row: KeyRow): v1.ICommandResult {
-  return { key: row.toRecord(), repeated: true };
+function owned(tx: Tx, row: KeyRow, command: Decoded<v1.IClaimKey>): v1.ICommandResult {
+  return { ...granted(tx, row, command), repeated: true };
+}
+
+/** Gives the claimant's key its time to live, and responds with all that the claimant needs to serve it. */
+function granted(tx: Tx, row: KeyRow, { ttlMs, intent, sequence }: Decoded<v1.IClaimKey>): v1.ICommandResult {
+  if (!tx.has("keyLifetimes")) return { key: row.toRecord() };
+  if (ttlMs !== 0 && ttlMs !== row.ttlMs) {
+    row.ttlMs = ttlMs;
+    restartTtl(tx, row);
+  }
+  const result = { key: row.toRecord(), begunEffectId: 0, effects: [] as v1.IEffectRecord[] };
+  for (const { r } of tx.store.effects.ofKey(row.key)) {
+    const isOfThisClaim = sequence ? r.request?.sequence === sequence : r.begunRevision === tx.revision;
+    if (intent.length > 0 && isOfThisClaim && r.handedOver === 0) result.begunEffectId = r.id;
+    else result.effects.push({ ...r });
+  }
+  return result;
+}
+
+/** A living owner may be inside an effect, so only its HandOverKey moves the key. */
+function recall(tx: Tx, row: KeyRow, owner: NodeRow, claimant: NodeRow): v1.ICommandResult {
+  const extras = { owner: tx.store.address(row.owner), epoch: row.epoch };
+  if (!owner.r.handsOverKeys)
+    return fail(
+      ErrorCode.NOT_OWNER,
+      `${row.owner} owns resume key "${row.key}", and cannot be asked for it`,
+      {
+        ...extras,
+        next: `give ${row.owner} the option onRecall, or register it with hands_over_keys`,
+      },
+    );
+  row.recalledBy = claimant.r.name;
+  tx.store.touch(row);
+  const text = `key ${row.key} is recalled by ${row.recalledBy}`;
+  tx.emit(EventKind.keyRecalled, row.owner, text, keyEvent(tx, row));
+  return fail(ErrorCode.FROZEN, `${row.owner} was asked for resume key "${row.key}"`, {
+    ...extras,
+    retryAfterMs: RECALL_POLL_MS,
+  });
 }
 
 /** A draining server gets no further keys while another can serve them: the client is sent there. */
@@ -90,7 +145,16 @@ function create(tx: Tx, command: Decoded<v1.IClaimKey>, key: string): v1.IComman
   tx.store.keys.add(row);
   tx.store.touch(row);
   tx.emit(EventKind.keyClaimed, "", `key ${key} claimed by ${row.owner}`, keyEvent(tx, row));
-  return { key: row.toRecord() };
+  if (command.intent.length > 0 && tx.has("keyLifetimes"))
+    addEffect(tx, {
+      kind: v1.EffectKind.EFFECT_FOREIGN,
+      owner: row.owner,
+      ownerIncarnation: row.ownerIncarnation,
+      key,
+      description: command.intent,
+      request: command.sequence ? { sequence: command.sequence } : null,
+    });
+  return granted(tx, row, command);
 }
 
 /** Replaces the state under a resume key. The hottest command: no event, and the response does not carry the state back. */
@@ -112,6 +176,7 @@ function store(tx: Tx, row: KeyRow, command: Decoded<v1.IStoreKey>): v1.ICommand
   row.version++;
   row.changedRevision = tx.revision;
   tx.store.touch(row);
+  restartTtl(tx, row);
   return stored(tx, row);
 }
 
@@ -133,13 +198,16 @@ function release(tx: Tx, row: KeyRow): v1.ICommandResult {
   return {};
 }
 
-/** No server took over an orphaned key in time. Names epoch and deadline: a claim that was committed first wins. */
+/** A key's time is over. The command names epoch and deadline, so a claim or a change that was committed first wins. */
 export function expireKey(tx: Tx, command: Decoded<v1.IExpireKey>): v1.ICommandResult {
   const row = tx.store.keys.byName.get(command.key);
   if (row === undefined) return fail(ErrorCode.UNKNOWN_KEY, `no resume key "${command.key}" is known`);
-  const same = row.epoch === command.epoch && row.deadlineMs === command.deadlineMs;
-  if (!same || row.deadlineMs === 0 || tx.nowMs < row.deadlineMs)
+  const same = row.epoch === command.epoch && keyEndMs(row) === command.deadlineMs;
+  if (!same || tx.nowMs < command.deadlineMs)
     return fail(ErrorCode.NO_CHANGE, `resume key "${row.key}" was claimed, or is not due yet`);
-  removeKey(tx, row, EventKind.keyExpired, `key ${row.key} expired; ${row.owner} is gone`);
+  // An orphan's end is a loss that operators are shown. The end of a time to live is routine, as a release is.
+  if (row.deadlineMs === command.deadlineMs)
+    removeKey(tx, row, EventKind.keyExpired, `key ${row.key} expired; ${row.owner} is gone`);
+  else removeKey(tx, row, EventKind.keyReleased, `key ${row.key} expired; its time to live is over`);
   return {};
 }

@@ -14,6 +14,7 @@ import {
   reownRest,
   reownSessions,
 } from "../steps/ownership.js";
+import { groupOf } from "../steps/placement.js";
 import { beginTakeover, endTakeover, nextSessions, sliceFor } from "../steps/takeover.js";
 import { nodeRecord, NodeRow } from "../tables/records.js";
 import type { SessionRow } from "../tables/sessions.js";
@@ -35,17 +36,36 @@ export function registerNode(tx: Tx, command: Decoded<v1.IRegisterNode>): v1.ICo
   if (tx.store.cluster.r.awaitsDate)
     return fail(ErrorCode.NOT_READY, "the restored cluster has yet to choose its fencing tokens");
   const there = tx.store.nodes.get(name);
-  if (there === undefined) return registerNew(tx, given);
+  const isDated = given.foreign && command.seenRevision !== 0 && tx.has("keyLifetimes");
+  const { forgottenRevision } = tx.store.cluster.r;
+  if (isDated && there?.r.incarnation !== incarnation && command.seenRevision < forgottenRevision)
+    return fail(ErrorCode.STALE_EPOCH, "this may be the late registration of a server that is forgotten", {
+      epoch: tx.revision,
+    });
+  const dated = { ...given, dated: isDated };
+  if (there === undefined) return registerNew(tx, dated);
   if (incarnation < there.r.incarnation)
     return fail(
       ErrorCode.PRECONDITION_FAILED,
       `node ${name} is at incarnation ${there.r.incarnation}; ${incarnation} is an earlier process`,
       { epoch: there.r.incarnation },
     );
-  if (incarnation === there.r.incarnation) return registerAgain(tx, there, given);
+  if (incarnation === there.r.incarnation)
+    return groupProblem(tx, there, given) ?? registerAgain(tx, there, given);
   if (command.afterPredecessor && there.up && tx.has("orderedKeys"))
     return fail(ErrorCode.NOT_READY, `incarnation ${there.r.incarnation} of ${name} still holds its lease`);
-  return registerSuccessor(tx, there, given);
+  return groupProblem(tx, there, given) ?? registerSuccessor(tx, there, dated);
+}
+
+/** A key is of its owner's group, so an owner that changed its group would take the key along. One without a group may get one. */
+function groupProblem(tx: Tx, node: NodeRow, given: v1.INodeRecord): Problem {
+  const { name } = node.r;
+  const group = groupOf(node.r);
+  if (!tx.has("keyLifetimes") || group === "" || group === groupOf(given)) return null;
+  if (tx.store.keys.ofOwner(name).size === 0) return null;
+  return fail(ErrorCode.PRECONDITION_FAILED, `${name} still has resume keys of the group ${group}`, {
+    next: `choose another name, start a server of that group, or run holdfast nodes remove ${name} --drop-keys`,
+  });
 }
 
 function nodeProblem(given: v1.INodeRecord): Problem {
@@ -128,6 +148,7 @@ function nodeUp(tx: Tx, node: NodeRow, given: v1.INodeRecord): void {
   node.r.leaseMs = chooses || tx.has("registeredLeases") ? (given.leaseMs ?? 0) : 0;
   node.r.handsOverKeys = chooses && given.handsOverKeys === true;
   node.r.keySequence = 0;
+  node.r.dated = given.dated === true;
   node.r.status = v1.NodeStatus.NODE_UP;
   node.r.leaseEpoch = tx.has("leaseEpochs") ? tx.revision : 0;
   node.r.revokedFor = "";
@@ -325,6 +346,11 @@ export function removeNode(tx: Tx, command: Decoded<v1.IRemoveNode>): v1.IComman
     return fail(ErrorCode.PRECONDITION_FAILED, `node ${name} still owns ${owned} sessions, keys or effects`);
   endTakeover(tx, node);
   endKeyTakeover(tx, node);
+  if (node.r.foreign && tx.has("keyLifetimes")) {
+    const { cluster } = tx.store;
+    cluster.r.forgottenRevision = Math.max(cluster.r.forgottenRevision, node.r.changedRevision);
+    tx.store.touch(cluster);
+  }
   tx.store.nodes.delete(name);
   tx.store.drop(node);
   tx.emit(EventKind.nodeLeft, "", `node ${name} was removed`);

@@ -40,6 +40,7 @@ export function moveKey(tx: Tx, key: KeyRow, to: NodeRow): void {
   key.ownedRevision = isOrdered ? tx.revision : 0;
   key.sequence = keySequence;
   key.rejected = false;
+  key.recalledBy = "";
   tx.store.touch(key);
   for (const effect of tx.store.effects.ofKey(key.key)) {
     tx.store.effects.setOwner(effect, name, incarnation);

@@ -17,6 +17,9 @@ export class KeyRow extends Row {
   ownedRevision = 0;
   sequence = 0;
   rejected = false;
+  ttlMs = 0;
+  expiresMs = 0;
+  recalledBy = "";
   scheduledMs = Number.POSITIVE_INFINITY;
   /** Made once: it is needed at every store. */
   readonly #diskKey: Uint8Array;
@@ -52,6 +55,9 @@ export class KeyRow extends Row {
       ownedRevision: this.ownedRevision,
       sequence: this.sequence,
       rejected: this.rejected,
+      ttlMs: this.ttlMs,
+      expiresMs: this.expiresMs,
+      recalledBy: this.recalledBy,
     };
   }
 
@@ -67,6 +73,9 @@ export class KeyRow extends Row {
     row.ownedRevision = record.ownedRevision ?? 0;
     row.sequence = record.sequence ?? 0;
     row.rejected = record.rejected ?? false;
+    row.ttlMs = record.ttlMs ?? 0;
+    row.expiresMs = record.expiresMs ?? 0;
+    row.recalledBy = record.recalledBy ?? "";
     return row;
   }
 }

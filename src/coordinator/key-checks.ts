@@ -1,0 +1,40 @@
+/** What a coordinator checks about resume keys outside the log. */
+import { groupOf, type StateView, supports } from "../state/index.js";
+import { CLUSTER, type Condition, conditionIf } from "../wire/conditions.js";
+import { ErrorCode, errorDetail } from "../wire/errors.js";
+import { count } from "../wire/format.js";
+import type { v1 } from "../wire/index.js";
+
+/** Rejects a command on keys that a member of an earlier version could not apply, or would apply only in part. */
+export function keyVersionProblem(state: StateView, command: v1.ICommand): v1.IErrorDetail | null {
+  if (supports(state.cluster(), "keyLifetimes")) return null;
+  const commands = command.batch?.commands ?? [command];
+  if (commands.some(({ handOverKey }) => handOverKey) && !supports(state.cluster(), "orderedKeys"))
+    return errorDetail(ErrorCode.NO_CHANGE, "no transfer waits for a resume key below cluster version 13");
+  if (!commands.some(({ reportUnresolved, claimKey }) => reportUnresolved ?? claimKey?.ttlMs)) return null;
+  return errorDetail(ErrorCode.UNSUPPORTED_VERSION, "ttl_ms and ReportUnresolved need cluster version 14", {
+    next: "holdfast status -o wide shows the older member",
+  });
+}
+
+/** Rejects a query for a key that is not of the group which the query names. */
+export function keyGroupProblem(state: StateView, { key, keyGroup }: v1.IStateQuery): v1.IErrorDetail | null {
+  if (typeof keyGroup !== "string") return null;
+  const owner = state.node(state.key(key ?? "")?.owner ?? "");
+  if (owner === undefined || groupOf(owner) === keyGroup) return null;
+  return errorDetail(ErrorCode.PERMISSION_DENIED, `resume key "${key}" is of another group`);
+}
+
+/** The names of the keys with an effect that its owner could not settle. */
+export function unresolvedKeys(state: StateView): Set<string> {
+  const keys = new Set<string>();
+  for (const { key, unresolved } of state.effects()) if (unresolved) keys.add(key);
+  return keys;
+}
+
+/** The text names no key, since every client may read it. */
+export function keyConditions(state: StateView): Condition[] {
+  const { size } = unresolvedKeys(state);
+  const text = size === 0 ? "" : `an intent that cannot be resolved blocks ${count(size, "resume key")}`;
+  return conditionIf("KEY_INTENT_UNRESOLVED", text, CLUSTER);
+}
