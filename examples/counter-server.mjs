@@ -3,14 +3,17 @@
 // POST /add?client=c&request=7&name=hits&by=5   ->   {"value":5}
 import { mkdir, readFile, rename, writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
-import { connectKeys } from "holdfast/client";
+import { connectKeys, RequestFailed } from "holdfast/client";
 
 const nodes = (process.env["HOLDFAST_ENDPOINTS"] ?? "127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403").split(",");
 const [server, port, directory] = process.argv.slice(2);
 
 // The intent says what the file shall hold, so another server resolves an unfinished write by doing it again.
 async function write({ file, value }, { checkLease }) {
-  await writeFile(`${directory}/${file}.${server}`, String(value), { flush: true });
+  await writeFile(`${directory}/${file}.${server}`, String(value), { flush: true }).catch((error) => {
+    // No later attempt can succeed, so this is the request's outcome. After any other error, it is tried again.
+    throw error.code === "ENAMETOOLONG" ? new RequestFailed("the name is too long") : error;
+  });
   checkLease();
   await rename(`${directory}/${file}.${server}`, `${directory}/${file}`);
   return { value };
@@ -41,6 +44,9 @@ createServer((request, response) => {
   const send = (status, body) => response.writeHead(status).end(`${JSON.stringify(body)}\n`);
   add(new URLSearchParams(request.url.split("?")[1])).then(
     (result) => send(200, result),
-    (error) => send(503, { code: error.codeName ?? error.code, owner: error.extras?.owner?.grpcAddress }),
+    (error) =>
+      error instanceof RequestFailed
+        ? send(400, { error: error.message })
+        : send(503, { code: error.codeName ?? error.code, owner: error.extras?.owner?.grpcAddress }),
   );
 }).listen(Number(port), "127.0.0.1", () => console.log(`${server} is ready`));

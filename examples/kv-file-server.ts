@@ -120,7 +120,10 @@ async function perform(record: KeyRecord, effect: Effect): Promise<number> {
   await rename(join(directory, `${plan.file}.new`), join(directory, plan.file));
   const state = Buffer.from(JSON.stringify({ request: plan.request, value: plan.value }));
   await command("storeKey", { key: record.key, epoch: record.epoch, state });
-  await command("finishEffect", { effectId: effect.id });
+  await command("finishEffect", { effectId: effect.id }).catch((error: { code?: string }) => {
+    // An earlier copy of the command has finished it.
+    if (error.code !== "NO_CHANGE") throw error;
+  });
   mustHoldLease();
   return plan.value;
 }

@@ -1,6 +1,8 @@
-import type { Clock } from "../runtime/api.js";
+import type { Runtime } from "../runtime/api.js";
+import { sleep } from "../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
+import { limits } from "../wire/limits.js";
 import { sameBytes } from "../wire/same-bytes.js";
 import type { CoordinatorLink } from "./coordinator-link.js";
 import { KeyQueues } from "./key-queues.js";
@@ -17,6 +19,23 @@ export interface OwnedKey {
   readonly epoch: number;
 }
 
+/** What the commands need of their server. */
+export interface KeySender {
+  readonly group: string;
+  /** The time limit of a command for which no caller has set one. */
+  readonly deadlineMs: number;
+  owner(): KeyOwner;
+  /** False once the server leaves or is closed. */
+  isOpen(): boolean;
+  /** A claim has brought a key that the server did not have. */
+  onClaimed(key: v1.IResumeKeyRecord): void;
+  onLeaseLost(error: HoldfastError): void;
+}
+
+type Claim = v1.IClaimKey & { key: string };
+
+const FINISH_AGAIN_MS = 500;
+
 type Settle = (error: HoldfastError) => Promise<v1.ICommandResult | null>;
 
 /** The key or the lease is gone, which says nothing about a copy of the command that came before that. */
@@ -25,6 +44,7 @@ const FENCED: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.NOT_OWNER,
   ErrorCode.STALE_EPOCH,
   ErrorCode.UNKNOWN_KEY,
+  ErrorCode.UNKNOWN_NODE,
 ]);
 
 /** A node rejects these before the log, which alone knows of earlier copies. */
@@ -41,30 +61,55 @@ const BEFORE_THE_LOG: ReadonlySet<ErrorCode> = new Set([
 export class KeyCommands {
   readonly #queues = new KeyQueues();
   #sequence = 0;
+  /** The cluster is at version 14 or later. */
+  hasLifetimes = false;
 
   constructor(
     private readonly link: CoordinatorLink,
-    private readonly clock: Clock,
-    private readonly owner: () => KeyOwner,
-    private readonly onLeaseLost: (error: HoldfastError) => void,
+    private readonly runtime: Runtime,
+    private readonly sender: KeySender,
   ) {}
 
   isMine({ owner, ownerIncarnation }: v1.IResumeKeyRecord | v1.IEffectRecord): boolean {
-    const { node, nodeIncarnation } = this.owner();
+    const { node, nodeIncarnation } = this.sender.owner();
     return owner === node && ownerIncarnation === nodeIncarnation;
   }
 
   /** A claim of a key that the server has already also shuts out its earlier commands whose outcome is unknown. */
-  async claim(claim: v1.IClaimKey & { key: string }, atMs: number): Promise<v1.IResumeKeyRecord> {
+  async claim(claim: Claim, atMs: number): Promise<v1.IResumeKeyRecord> {
     const settle: Settle = async (error) => {
       const [now] = (await this.read(claim.key, atMs)).keys ?? [];
       if (now && this.isMine(now) && sameBytes(now.state, claim.state)) return { key: now };
       throw error;
     };
+    const { key, error } = await this.#claim(claim, atMs, settle).catch((cause: unknown) => {
+      if (!claim.expectEpoch || !hasCode(cause, ErrorCode.DEADLINE_EXCEEDED)) throw cause;
+      const text = `the owner has not handed resume key "${claim.key}" over in time, and may still do so`;
+      throw new HoldfastError(ErrorCode.OUTCOME_UNKNOWN, text, { cause });
+    });
+    if (error) throw HoldfastError.fromDetail(error);
+    return key ?? {};
+  }
+
+  /** Claims a key for a request, and returns it with its unfinished effects. A peer's key comes with the error NOT_OWNER. */
+  async open(claim: Claim, atMs: number): Promise<v1.ICommandResult> {
+    if (this.hasLifetimes) return this.#claim(claim, atMs);
+    const key = await this.claim(claim, atMs);
+    return { key, effects: (await this.read(claim.key, atMs)).effects ?? [] };
+  }
+
+  async #claim(claim: Claim, atMs: number, settle?: Settle): Promise<v1.ICommandResult> {
+    // A node of an earlier release would ignore it.
+    if (claim.ttlMs && !this.hasLifetimes)
+      throw new HoldfastError(ErrorCode.UNSUPPORTED_VERSION, "ttlMs needs cluster version 14", {
+        next: "upgrade every node of the cluster",
+      });
     for (;;) {
       try {
-        const command = (sequence: number) => ({ claimKey: { ...claim, ...this.owner(), sequence } });
-        return (await this.#execute(claim.key, command, atMs, settle)).key ?? {};
+        const command = (sequence: number) => ({ claimKey: { ...claim, ...this.sender.owner(), sequence } });
+        const result = await this.#execute(claim.key, command, atMs, settle);
+        if (result.key && !result.error && !result.repeated) this.sender.onClaimed(result.key);
+        return result;
       } catch (error) {
         if (!hasCode(error, ErrorCode.SEQUENCE_MISORDERED)) throw error;
       }
@@ -77,7 +122,7 @@ export class KeyCommands {
     expectVersion: number,
     atMs: number,
   ): Promise<v1.IResumeKeyRecord> {
-    const { node, nodeIncarnation } = this.owner();
+    const { node, nodeIncarnation } = this.sender.owner();
     const command = (sequence: number) => ({
       storeKey: { key, node, nodeIncarnation, epoch, state, expectVersion, sequence },
     });
@@ -91,14 +136,14 @@ export class KeyCommands {
   }
 
   async release({ key, epoch }: OwnedKey, atMs: number): Promise<void> {
-    const command = (sequence: number) => ({ releaseKey: { key, epoch, ...this.owner(), sequence } });
+    const command = (sequence: number) => ({ releaseKey: { key, epoch, ...this.sender.owner(), sequence } });
     await this.#execute(key, command, atMs, async ({ code }) => (code === ErrorCode.UNKNOWN_KEY ? {} : null));
   }
 
   async handOver({ key, epoch }: OwnedKey, atMs: number): Promise<void> {
     await this.#execute(
       key,
-      (sequence) => ({ handOverKey: { key, epoch, ...this.owner(), sequence } }),
+      (sequence) => ({ handOverKey: { key, epoch, ...this.sender.owner(), sequence } }),
       atMs,
     );
   }
@@ -108,19 +153,17 @@ export class KeyCommands {
     const effect = { kind: v1.EffectKind.EFFECT_FOREIGN, key, description };
     // Below cluster version 13, it is the request id that tells a copy.
     const command = (sequence: number) => ({
-      beginEffect: { fence: { ...this.owner(), epoch }, request: { sequence }, effect, sequence },
+      beginEffect: { fence: { ...this.sender.owner(), epoch }, request: { sequence }, effect, sequence },
     });
     return (await this.#execute(key, command, atMs)).effect?.effect?.id ?? 0;
   }
 
-  /** Commits the key's new state and the effect's outcome in one entry. Without a state, the effect was not done. */
-  async finish(
-    { key, epoch }: OwnedKey,
-    effectId: number,
-    state: Uint8Array | null,
-    atMs: number,
-  ): Promise<void> {
-    const owner = this.owner();
+  /**
+   * Commits the key's new state and the effect's outcome in one entry. Without a state, the effect was not done. No caller's
+   * deadline ends this, because the effect would run again: it tries until the key is lost or the server stops.
+   */
+  async finish({ key, epoch }: OwnedKey, effectId: number, state: Uint8Array | null): Promise<void> {
+    const owner = this.sender.owner();
     const command = (sequence: number): v1.ICommand => {
       const error = { code: ErrorCode.CANCELLED, message: "it was not done" };
       if (state === null) return { finishEffect: { ...owner, effectId, error, sequence } };
@@ -131,27 +174,48 @@ export class KeyCommands {
       ];
       return { batch: { commands, firstGuards: true } };
     };
-    await this.#execute(key, command, atMs).catch((error: unknown) => {
-      if (!hasCode(error, ErrorCode.NO_CHANGE)) throw error;
-    });
+    for (; ; await sleep(this.runtime.scheduler, FINISH_AGAIN_MS)) {
+      try {
+        await this.#execute(key, command, this.runtime.clock.monotonicMs() + this.sender.deadlineMs);
+        return;
+      } catch (error) {
+        // The response to an outcome that is an error is that error.
+        if (hasCode(error, ErrorCode.NO_CHANGE) || (state === null && hasCode(error, ErrorCode.CANCELLED)))
+          return;
+        if (isFenced(error) || !this.sender.isOpen()) throw error;
+      }
+    }
   }
 
-  /** The key with its unfinished effects; without either if there is no such key. */
+  /** Tells operators why an effect cannot be settled. It never throws: the next attempt at the effect reports again. */
+  async reportUnresolved({ id, unresolved }: v1.IEffectRecord, why: string): Promise<void> {
+    // A character that is cut in two grows to three bytes.
+    const line = Buffer.from(why.replaceAll(/\p{Cc}+/gu, " ")).subarray(0, limits.labelBytesMax - 2);
+    const reason = line.toString() || "no reason given";
+    if (!this.hasLifetimes || reason === unresolved) return;
+    const reportUnresolved = { ...this.sender.owner(), effectId: id ?? 0, reason };
+    await this.link.call({ command: { reportUnresolved } }).catch(() => undefined);
+  }
+
+  /** The key with its unfinished effects; without either if there is no such key. A key of another group is denied. */
   read(key: string, atMs: number): Promise<v1.IStateAnswer> {
-    return this.query({ key }, atMs).catch((error: unknown) => {
+    return this.query({ key, keyGroup: this.sender.group }, atMs).catch((error: unknown) => {
       if (hasCode(error, ErrorCode.UNKNOWN_KEY)) return {};
       throw error;
     });
   }
 
   async query(query: v1.IStateQuery, atMs: number): Promise<v1.IStateAnswer> {
-    const { response } = await this.link.call({ query }, atMs - this.clock.monotonicMs());
+    const { response } = await this.link.call({ query }, atMs - this.runtime.clock.monotonicMs());
     const detail = response.error ?? response.answer?.error;
     if (detail) throw HoldfastError.fromDetail(detail);
     return response.answer ?? {};
   }
 
-  /** `settle` is asked when the command was rejected and an earlier copy of it may be the reason. It returns that copy's result. */
+  /**
+   * `settle` is asked when the command was rejected and an earlier copy of it may be the reason. It returns that copy's result.
+   * A result is `repeated` only if no copy of this command can have been the first.
+   */
   #execute(
     key: string,
     command: (sequence: number) => v1.ICommand,
@@ -159,14 +223,16 @@ export class KeyCommands {
     settle?: Settle,
   ): Promise<v1.ICommandResult> {
     return this.#queues.run(key, async () => {
-      const leftMs = atMs - this.clock.monotonicMs();
+      const leftMs = atMs - this.runtime.clock.monotonicMs();
       if (leftMs <= 0)
         throw new HoldfastError(ErrorCode.DEADLINE_EXCEEDED, "the deadline passed before the call was sent");
       const { response, uncertain } = await this.link.call({ command: command(++this.#sequence) }, leftMs);
       const detail = response.error ?? response.result?.error ?? response.result?.batch?.results?.[0]?.error;
-      if (!detail) return response.result ?? {};
+      if (!detail && uncertain && response.result?.repeated) return { ...response.result, repeated: false };
+      if (!detail || (detail.code === ErrorCode.NOT_OWNER && response.result?.key))
+        return response.result ?? {};
       const error = HoldfastError.fromDetail(detail);
-      if (error.code === ErrorCode.LEASE_LOST) this.onLeaseLost(error);
+      if (error.code === ErrorCode.LEASE_LOST) this.sender.onLeaseLost(error);
       if (!uncertain) throw error;
       if (!BEFORE_THE_LOG.has(error.code)) {
         const first = await settle?.(error);
@@ -177,6 +243,11 @@ export class KeyCommands {
       throw new HoldfastError(ErrorCode.OUTCOME_UNKNOWN, text, { ...error.extras, cause: error });
     });
   }
+}
+
+/** The server has lost the key, or its lease. */
+export function isFenced(error: unknown): boolean {
+  return error instanceof HoldfastError && FENCED.has(error.code);
 }
 
 export function hasCode(error: unknown, code: ErrorCode): boolean {

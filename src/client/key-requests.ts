@@ -1,8 +1,20 @@
+import { BoundedMap } from "../runtime/bounded-map.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
-import { limits } from "../wire/limits.js";
-import type { KeyCommands, OwnedKey } from "./key-commands.js";
+import { hasCode, isFenced, type KeyCommands, type OwnedKey } from "./key-commands.js";
 import type { KeyLease } from "./key-lease.js";
+import {
+  decode,
+  encodeIntent,
+  encodeOutcome,
+  NOT_DONE,
+  RequestFailed,
+  type RequestName,
+  type StoredOutcome,
+} from "./key-values.js";
+
+/** Keys whose epoch and latest request a server remembers. Any other key costs its next request a claim. */
+const KNOWN_MAX = 10_000;
 
 /** What an effect may need to know. */
 export interface EffectContext {
@@ -15,137 +27,247 @@ export interface EffectContext {
 
 /** The two steps of a client's request. Intents and responses are stored as JSON. */
 export interface KeyRequest<Intent, Response> {
-  /** Decides what to do, and changes nothing. From the result, any server must be able to tell whether it was done. */
+  /**
+   * Decides what to do, and changes nothing: it may be called twice, and for a repeat. From the result, any server must be
+   * able to tell whether it was done.
+   */
   intent(): Intent | Promise<Intent>;
-  /** Does it, and returns the client's response. */
+  /** Does it, and returns the client's response. `RequestFailed` ends the request for good. Any other error leaves it to `resolve`. */
   effect(intent: Intent, context: EffectContext): Response | Promise<Response>;
 }
 
 /**
  * Settles an effect that has an intent and no outcome: a former owner died in it, or `effect` threw. It finishes the effect or
- * finds it done, and returns the response. Or it makes sure that nothing of it remains, and returns undefined.
+ * finds it done, and returns the response. Or it makes sure that nothing of it remains, and returns `NOT_DONE`. It may return
+ * nothing only if it is also the request's `effect`.
  */
 export type ResolveEffect<Intent = never> = (intent: Intent, context: EffectContext) => unknown;
 
-/** The state of a key, and the description of an effect. */
-interface Stored {
-  readonly request?: number;
-  readonly intent?: unknown;
-  readonly response?: unknown;
-  /** The effect is done, and its response cannot be stored. */
-  readonly unstorable?: string;
+/** One call of `once`. `atMs` is its deadline. */
+export interface KeyCall extends RequestName {
+  readonly key: string;
+  readonly steps: KeyRequest<unknown, unknown>;
+  readonly timeoutMs: number;
+  readonly ttlMs: number;
+  readonly atMs: number;
 }
 
-const encode = (stored: Stored) => new TextEncoder().encode(JSON.stringify(stored));
-
-function decode(key: string, bytes: Uint8Array | null | undefined): Stored {
-  try {
-    return bytes?.length ? { ...(JSON.parse(new TextDecoder().decode(bytes)) as Stored) } : {};
-  } catch (cause) {
-    const text = `resume key "${key}" has a state or an intent that once() has not stored`;
-    throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, text, { cause });
-  }
+/** A key of this server without an unfinished effect, as it was after its latest request. */
+interface Known extends OwnedKey {
+  readonly request: number;
+  readonly ttlMs: number;
 }
 
 /** Rules 2, 4 and 5 of docs/coding/resume-keys.md. The caller runs one method at a time for each key. */
 export class KeyRequests {
+  readonly #known = new BoundedMap<string, Known>(KNOWN_MAX);
+
   constructor(
     private readonly commands: KeyCommands,
     private readonly lease: KeyLease,
     private readonly resolve: ResolveEffect,
   ) {}
 
-  async run(
-    claim: v1.IClaimKey & { key: string },
-    request: number,
-    steps: KeyRequest<unknown, unknown>,
-    atMs: number,
-  ): Promise<unknown> {
-    const { owned, last } = await this.recover(claim, atMs);
-    const latest = last.request ?? 0;
-    if (request < latest) {
-      const text = `request ${request} under resume key "${claim.key}" comes after request ${latest}`;
-      throw new HoldfastError(ErrorCode.SEQUENCE_MISORDERED, text);
-    }
-    const done = request === latest ? last : await this.perform(owned, request, steps, atMs);
-    await this.lease.held(atMs);
-    if (done.unstorable === undefined) return done.response;
-    const text = `request ${request} is done, but its response cannot be stored: ${done.unstorable}`;
-    throw new HoldfastError(ErrorCode.LIMIT_EXCEEDED, text);
+  /** The key was changed outside a request. */
+  forget(key: string): void {
+    this.#known.delete(key);
   }
 
-  /** Claims the key, and settles its unfinished effects. Returns the latest request that is done. */
-  async recover(
-    claim: v1.IClaimKey & { key: string },
-    atMs: number,
-  ): Promise<{ owned: OwnedKey; last: Stored }> {
-    const { key } = claim;
-    const record = await this.commands.claim(claim, atMs);
-    const owned = { key, epoch: record.epoch ?? 0 };
-    let last = decode(key, record.state);
-    const { effects } = await this.commands.read(key, atMs);
-    for (const effect of effects ?? []) {
-      if (!this.commands.isMine(effect))
-        throw new HoldfastError(ErrorCode.NOT_OWNER, `resume key "${key}" has moved to ${effect.owner}`);
-      const { request = 0, intent } = decode(key, effect.description);
-      // A server that sends store and outcome separately may have died between them.
-      const isStored = request <= (last.request ?? 0);
-      const response = isStored
-        ? undefined
-        : await this.guarded(owned, atMs, (context) => this.resolve(intent as never, context));
-      if (response === undefined) await this.commands.finish(owned, effect.id ?? 0, null, atMs);
-      else last = await this.finish(owned, effect.id ?? 0, { request, response }, atMs);
+  /**
+   * Returns the key's latest outcome, which is that of this request or of a later one. Two entries of the log do, where the intent
+   * is made before the cluster is asked: it is committed only if the key is new, or still at the epoch that this server knows.
+   */
+  async run(call: KeyCall): Promise<StoredOutcome> {
+    const { key, request, timeoutMs, ttlMs, atMs } = call;
+    const known = this.#known.get(key);
+    this.forget(key);
+    const looksNew = known
+      ? known.request < request && known.ttlMs === ttlMs
+      : request === 1 && this.commands.hasLifetimes;
+    // An intent may fail just because its request is done already.
+    const early = looksNew ? await this.#describe(call).catch(() => null) : null;
+    const quick = known && early && (await this.#beginAndPerform(call, known, early));
+    if (quick) return quick;
+    for (let intent = known ? null : early; ; intent = null) {
+      const grant = await this.commands.open({ key, timeoutMs, ttlMs, intent }, atMs);
+      if (grant.error) {
+        const stored = decode(key, grant.key?.state);
+        if (request <= stored.request) return stored;
+        throw HoldfastError.fromDetail(grant.error);
+      }
+      const owned = { key, epoch: grant.key?.epoch ?? 0 };
+      if (intent && grant.begunEffectId) return this.#perform(call, owned, grant.begunEffectId, intent);
+      const last = await this.#settle(owned, grant, atMs, call);
+      if (request <= last.request) return this.#remember(call, owned, last);
+      const done = await this.#beginAndPerform(call, owned, await this.#describe(call));
+      if (done) return done;
     }
-    return { owned, last };
   }
 
-  private async perform(
-    owned: OwnedKey,
-    request: number,
-    steps: KeyRequest<unknown, unknown>,
-    atMs: number,
-  ): Promise<Stored> {
+  /** Settles the unfinished effects of a key, if it is this server's. */
+  async recover(key: string, atMs: number): Promise<void> {
+    const [record] = (await this.commands.read(key, atMs)).keys ?? [];
+    if (!record || !this.commands.isMine(record)) return;
+    const epoch = record.epoch ?? 0;
+    // The epoch keeps the claim from making a key again that has gone meanwhile.
+    const grant = await this.commands.open({ key, expectEpoch: epoch }, atMs);
+    if (grant.effects?.length) this.forget(key);
+    await this.#settle({ key, epoch }, grant, atMs);
+  }
+
+  async #describe({ request, fingerprint, steps }: KeyCall): Promise<Uint8Array> {
     const intent = await steps.intent();
-    const effectId = await this.commands.begin(owned, encode({ request, intent }), atMs);
-    const response = await this.guarded(owned, atMs, (context) => steps.effect(intent, context));
-    return this.finish(owned, effectId, { request, response }, atMs);
+    return encodeIntent({
+      request,
+      fingerprint,
+      intent,
+      resolvesItself: this.#isResolve(steps) || undefined,
+    });
   }
 
-  /** Runs an effect under the lease. Nothing is awaited between the last check and its beginning. */
-  private async guarded(
+  #isResolve(steps: { readonly effect: unknown }): boolean {
+    return steps.effect === this.resolve;
+  }
+
+  /** Null: the key has moved or expired, and nothing was done. */
+  async #beginAndPerform(
+    call: KeyCall,
     owned: OwnedKey,
+    description: Uint8Array,
+  ): Promise<StoredOutcome | null> {
+    const effectId = await this.commands.begin(owned, description, call.atMs).catch((error: unknown) => {
+      if (isFenced(error) && !hasCode(error, ErrorCode.LEASE_LOST)) return null;
+      throw error;
+    });
+    return effectId === null ? null : this.#perform(call, owned, effectId, description);
+  }
+
+  async #perform(
+    call: KeyCall,
+    owned: OwnedKey,
+    effectId: number,
+    description: Uint8Array,
+  ): Promise<StoredOutcome> {
+    // The effect gets what `resolve` would get.
+    const { intent } = decode(owned.key, description);
+    await this.#awaitLease(call.atMs);
+    const outcome = await this.#attempt(owned, call, (context) => call.steps.effect(intent, context));
+    const stored = await this.#finish(owned, effectId, outcome);
+    if (stored !== null) return this.#remember(call, owned, stored);
+    throw new HoldfastError(
+      ErrorCode.CANCELLED,
+      `request ${call.request} was not done: its effect returned NOT_DONE`,
+    );
+  }
+
+  #remember({ ttlMs }: KeyCall, { key, epoch }: OwnedKey, last: StoredOutcome): StoredOutcome {
+    this.#known.set(key, { key, epoch, request: last.request, ttlMs });
+    return last;
+  }
+
+  /** Gives each unfinished effect of a claimed key its outcome, and returns the key's latest outcome. */
+  async #settle(
+    owned: OwnedKey,
+    grant: v1.ICommandResult,
     atMs: number,
+    call?: KeyCall,
+  ): Promise<StoredOutcome> {
+    let last: StoredOutcome = decode(owned.key, grant.key?.state);
+    for (const effect of grant.effects ?? []) {
+      if (!this.commands.isMine(effect))
+        throw new HoldfastError(
+          ErrorCode.NOT_OWNER,
+          `resume key "${owned.key}" has moved to ${effect.owner}`,
+        );
+      await this.#awaitLease(atMs);
+      const outcome = await this.#resolve(owned, effect, last, call);
+      last = (await this.#finish(owned, effect.id ?? 0, outcome)) ?? last;
+    }
+    return last;
+  }
+
+  /** Null: the effect was not done. If `resolve` fails, the intent stays, and the cluster is told why. */
+  async #resolve(
+    owned: OwnedKey,
+    effect: v1.IEffectRecord,
+    last: StoredOutcome,
+    call?: KeyCall,
+  ): Promise<StoredOutcome | null> {
+    const stored = decode(owned.key, effect.description);
+    // A server that sends store and outcome separately may have died between them.
+    if (stored.request <= last.request) return null;
+    const isRepeat = call?.request === stored.request;
+    const resolve = async (context: EffectContext) => {
+      const response = await this.resolve(stored.intent as never, context);
+      if (response !== undefined || stored.resolvesItself || (isRepeat && this.#isResolve(call.steps)))
+        return response;
+      throw new HoldfastError(
+        ErrorCode.INVALID_ARGUMENT,
+        "resolve returned nothing: return NOT_DONE if the effect was not done, or else its response or null",
+      );
+    };
+    try {
+      return await this.#attempt(owned, stored, resolve);
+    } catch (cause) {
+      if (hasCode(cause, ErrorCode.LEASE_LOST)) throw cause;
+      const reason = cause instanceof Error ? cause.message : String(cause);
+      await this.commands.reportUnresolved(effect, reason);
+      if (isRepeat) throw cause;
+      const text = `request ${stored.request} blocks resume key "${owned.key}", since it cannot be resolved: ${reason}`;
+      throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, text, {
+        next: "holdfast explain key KEY",
+        cause,
+      });
+    }
+  }
+
+  /** The intent is committed, so another server may do what this one cannot. */
+  async #awaitLease(atMs: number): Promise<void> {
+    if (this.lease.leftMs() > 0) return;
+    await this.lease.held(atMs).catch((cause: unknown) => {
+      throw unknownOutcome("the intent is committed, but the effect could not begin", cause);
+    });
+  }
+
+  /** Runs `effect` or `resolve` under the lease. Nothing is awaited between the last check and its beginning. */
+  async #attempt(
+    { key, epoch }: OwnedKey,
+    { request, fingerprint }: RequestName,
     effect: (context: EffectContext) => unknown,
-  ): Promise<unknown> {
+  ): Promise<StoredOutcome | null> {
     const checkLease = () => {
       if (this.lease.leftMs() <= 0)
         throw new HoldfastError(ErrorCode.LEASE_LOST, "the node lease has expired");
     };
-    await this.lease.held(atMs);
     checkLease();
-    return effect({ ...owned, checkLease });
+    try {
+      const response = await effect({ key, epoch, checkLease });
+      return response === NOT_DONE ? null : { request, fingerprint, response };
+    } catch (error) {
+      if (!(error instanceof RequestFailed)) throw error;
+      return { request, fingerprint, failure: { message: error.message, details: error.details } };
+    }
   }
 
   /** Returns what was stored, so that the first response is the same value as a repeated one. */
-  private async finish(
+  async #finish(
     owned: OwnedKey,
     effectId: number,
-    done: Stored & { request: number },
-    atMs: number,
-  ): Promise<Stored> {
-    const state = storable(done);
-    await this.commands.finish(owned, effectId, state, atMs);
-    return decode(owned.key, state);
+    outcome: StoredOutcome | null,
+  ): Promise<StoredOutcome | null> {
+    const state = outcome && encodeOutcome(outcome);
+    await this.commands.finish(owned, effectId, state).catch((cause: unknown) => {
+      throw unknownOutcome("the effect has ended, but its outcome may not be stored", cause);
+    });
+    return state && decode(owned.key, state);
   }
 }
 
-/** An effect that is done needs an outcome whatever its response, or the key would serve no further request. */
-function storable(done: Stored & { request: number }): Uint8Array {
-  try {
-    const state = encode(done);
-    if (state.length <= limits.keyStateBytesMax) return state;
-    return encode({ request: done.request, unstorable: `it has more than ${limits.keyStateBytesMax} bytes` });
-  } catch {
-    return encode({ request: done.request, unstorable: "it is no JSON" });
-  }
+function unknownOutcome(what: string, cause: unknown): HoldfastError {
+  const { message, extras } = HoldfastError.from(cause);
+  return new HoldfastError(ErrorCode.OUTCOME_UNKNOWN, `${what}: ${message}`, {
+    ...extras,
+    next: "repeat the request",
+    cause,
+  });
 }

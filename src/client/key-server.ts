@@ -31,8 +31,9 @@ export interface KeyServerOptions {
   /** A key has come to this server, by a failover, a transfer or its own claim. It may be told twice. */
   readonly onGain?: (key: v1.IResumeKeyRecord) => void;
   /**
-   * An operator's transfer asks for a key. It moves when this has resolved, so the server must do nothing under it from then on
-   * until it has claimed the key again. The library itself waits for `once`. Without this or `resolve`, only `--force` moves a key.
+   * A transfer, a peer's claim or `leave()` asks for a key. It moves when this has resolved, so the server must do nothing under it
+   * from then on until it has claimed the key again. The library itself waits for `once`. Without this or `resolve`, only `--force`
+   * and `leave()` move a key.
    */
   readonly onRecall?: (key: { readonly key: string; readonly epoch: number }) => void | Promise<void>;
   /** The lease has expired by this server's clock. It must not touch shared storage until `leaseLeftMs()` is positive again. */

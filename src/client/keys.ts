@@ -1,25 +1,47 @@
 import type { Runtime, Timer } from "../runtime/api.js";
-import { sleep } from "../runtime/wait.js";
+import { sleep, within } from "../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { LEAVING, MEMBERS_EVERY_MS } from "../wire/lease-term.js";
 import { limits } from "../wire/limits.js";
 import { CoordinatorLink, type LinkSettings } from "./coordinator-link.js";
-import { KeyCommands, type OwnedKey } from "./key-commands.js";
+import { hasCode, KeyCommands, type OwnedKey } from "./key-commands.js";
 import { KeyLease } from "./key-lease.js";
 import { KeyQueues } from "./key-queues.js";
-import { type KeyRequest, KeyRequests } from "./key-requests.js";
+import { KeyRecoveries } from "./key-recoveries.js";
+import { type KeyCall, type KeyRequest, KeyRequests } from "./key-requests.js";
 import { type KeyServerOptions, nodeRecordOf } from "./key-server.js";
+import { digestOf, responseOf, type StoredOutcome } from "./key-values.js";
 import { KeyWatch } from "./key-watch.js";
 import type { ClientNetwork } from "./transport-api.js";
 
 /** From this cluster version on, commands are ordered, and any node forwards a heartbeat. */
 const ORDERED_VERSION = 13;
+/** From this cluster version on, keys expire, and a claim may carry an intent. */
+const LIFETIMES_VERSION = 14;
 const RETRY_MS = 1_000;
+/** A command that ends at its deadline knows better what went wrong, so `once` waits this long for it. */
+const DEADLINE_GRACE_MS = 200;
+const TIMER_MS_MAX = 2 ** 31 - 1;
+const DURATION_MS_MAX = 2 ** 32 - 1;
 
 /** Time limit of one call. */
 export interface KeyCallOptions {
   readonly deadlineMs?: number;
+}
+
+/** When a key goes by itself. By default it never does. */
+export interface KeyLifetime {
+  /** The key is deleted so long after its last change, but not while it has an unfinished effect. */
+  readonly ttlMs?: number;
+  /** The key is deleted once it has been without a living owner for so long. */
+  readonly timeoutMs?: number;
+}
+
+/** Options of `once`. */
+export interface OnceOptions extends KeyCallOptions, KeyLifetime {
+  /** The request's arguments, of any length. A repeat with other ones gets REQUEST_MISMATCH. */
+  readonly fingerprint?: string | Uint8Array;
 }
 
 /**
@@ -38,6 +60,9 @@ export class ResumeKeys {
   readonly #tasks = new KeyQueues();
   readonly #running = new Set<Promise<unknown>>();
   readonly #recalled = new Set<string>();
+  readonly #recoveries: KeyRecoveries;
+  #requests: KeyRequests | null = null;
+  #left: Promise<void> | null = null;
   #owner: { node: string; nodeIncarnation: number };
   #registered: Promise<KeyLease> | null = null;
   #lease: KeyLease | null = null;
@@ -62,42 +87,95 @@ export class ResumeKeys {
       server.incarnation ?? this.#incarnationAfter(1_000 * Math.floor(runtime.clock.wallMs()));
     this.#owner = { node: server.server, nodeIncarnation };
     this.#link = new CoordinatorLink(network, runtime, settings);
-    const onLeaseLost = (error: HoldfastError) => this.#lease?.lose(error);
-    this.#commands = new KeyCommands(this.#link, runtime.clock, () => this.#owner, onLeaseLost);
+    this.#commands = new KeyCommands(this.#link, runtime, {
+      group: server.group ?? "",
+      deadlineMs: settings.deadlineMs,
+      owner: () => this.#owner,
+      isOpen: () => this.#state === "open",
+      onClaimed: (key) => this.#gained(key),
+      onLeaseLost: (error) => this.#lease?.lose(error),
+    });
+    this.#recoveries = new KeyRecoveries(runtime.scheduler, (key) =>
+      this.#inTurn(key, async () => this.#requests?.recover(key, this.#deadline())),
+    );
   }
 
   /**
-   * Runs a client's request exactly once, whichever servers get it and however often: claims the key, commits the intent, runs
-   * the effect, and commits the response. A repeat of the key's latest request gets the stored response, and an earlier request
-   * SEQUENCE_MISORDERED. NOT_OWNER has the address of the server to which the client should go. The key's state is this method's.
+   * Runs the one request that a key stands for, such as an `Idempotency-Key`, exactly once, whichever servers get it and however
+   * often. Any server of the group gives a repeat the stored response. NOT_OWNER has the address of the server that is still at it.
    */
-  async once<Intent, Response>(
+  once<Intent, Response>(
+    key: string,
+    steps: KeyRequest<Intent, Response> & OnceOptions,
+    options?: OnceOptions,
+  ): Promise<Response>;
+  /**
+   * The same for a client that numbers its requests under one key. A repeat of the latest request gets the stored response, and an
+   * earlier request SEQUENCE_MISORDERED. NOT_OWNER has the address of the server to which the client should go.
+   */
+  once<Intent, Response>(
     key: string,
     request: number,
     steps: KeyRequest<Intent, Response>,
-    options: KeyCallOptions & { readonly timeoutMs?: number } = {},
-  ): Promise<Response> {
+    options?: OnceOptions,
+  ): Promise<Response>;
+  async once(key: string, ...rest: unknown[]): Promise<unknown> {
+    const isNumbered = typeof rest[0] !== "object";
+    const [request, steps, more] = (isNumbered ? rest : [1, ...rest]) as [
+      number,
+      KeyCall["steps"],
+      OnceOptions?,
+    ];
     if (!Number.isSafeInteger(request) || request < 1)
       throw new HoldfastError(
         ErrorCode.INVALID_ARGUMENT,
-        `request is ${request}: a client counts its requests from 1`,
+        `request is ${request}: a client counts its requests from 1. For an id, make it part of the key, and leave the number out`,
       );
-    const atMs = this.#deadline(options);
-    const claim = { key, timeoutMs: options.timeoutMs ?? 0 };
-    const run = async () => (await this.#requests(atMs)).run(claim, request, steps, atMs);
-    return (await this.#inTurn(key, run)) as Response;
+    if (this.#server.resolve === undefined)
+      throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, "once() needs the option resolve of connectKeys");
+    const options: OnceOptions = { ...steps, ...more };
+    const { deadlineMs = this.#settings.deadlineMs } = options;
+    const fingerprint = digestOf(options.fingerprint);
+    const call = { key, request, fingerprint, steps, ...lifetimeOf(options), atMs: this.#deadline(options) };
+    const running = this.#inTurn(key, () => this.#run(call));
+    const outcome = await within(
+      this.#runtime.scheduler,
+      Math.min(deadlineMs + DEADLINE_GRACE_MS, TIMER_MS_MAX),
+      running,
+    );
+    if (outcome !== "late") return responseOf(key, call, outcome);
+    const text = `request ${request} under resume key "${key}" has no outcome after ${deadlineMs} ms, and may still get one`;
+    throw new HoldfastError(ErrorCode.OUTCOME_UNKNOWN, text, { next: "repeat the request" });
   }
 
-  /** Takes a key: a new one, an orphaned one, or with `expectEpoch` one of a known owner. It waits for the server's lease. */
+  async #run(call: KeyCall): Promise<StoredOutcome> {
+    await this.#leased(call.atMs);
+    try {
+      return await (this.#requests as KeyRequests).run(call);
+    } catch (cause) {
+      if (!hasCode(cause, ErrorCode.NOT_OWNER)) this.#recoveries.later(call.key);
+      if (this.#state !== "closed" || !hasCode(cause, ErrorCode.CANCELLED)) throw cause;
+      throw new HoldfastError(ErrorCode.OUTCOME_UNKNOWN, "the connection was closed during the request", {
+        cause,
+      });
+    }
+  }
+
+  /**
+   * Takes a key: a new one, or an orphaned one of this group. With `expectEpoch` it recalls the key from its living owner, and
+   * waits until that has handed it over. It waits for the server's lease.
+   */
   async claim(
     key: string,
     state: Uint8Array,
-    options: KeyCallOptions & { readonly timeoutMs?: number; readonly expectEpoch?: number } = {},
+    options: KeyCallOptions & KeyLifetime & { readonly expectEpoch?: number } = {},
   ): Promise<v1.IResumeKeyRecord> {
     const atMs = this.#deadline(options);
-    await this.#leased(atMs);
-    const { timeoutMs = 0, expectEpoch = 0 } = options;
-    return this.#commands.claim({ key, state, timeoutMs, expectEpoch }, atMs);
+    const claim = { key, state, ...lifetimeOf(options), expectEpoch: options.expectEpoch ?? 0 };
+    return this.#beforeLeaving(async () => {
+      await this.#leased(atMs);
+      return this.#commands.claim(claim, atMs);
+    });
   }
 
   /** Stores state under a key that this server owns; with `expectVersion` only if nothing was stored since. */
@@ -107,11 +185,13 @@ export class ResumeKeys {
     state: Uint8Array,
     options: KeyCallOptions & { readonly expectVersion?: number } = {},
   ): Promise<v1.IResumeKeyRecord> {
+    this.#requests?.forget(key);
     return this.#commands.store({ key, epoch }, state, options.expectVersion ?? 0, this.#deadline(options));
   }
 
   /** Gives a key up; its state is gone. */
   release(key: string, epoch: number, options: KeyCallOptions = {}): Promise<void> {
+    this.#requests?.forget(key);
     return this.#commands.release({ key, epoch }, this.#deadline(options));
   }
 
@@ -120,9 +200,39 @@ export class ResumeKeys {
     return (await this.#commands.read(key, this.#deadline(options))).keys?.[0] ?? null;
   }
 
-  /** Tells the cluster of this server, and waits for its lease. The first claim does that by itself. Idempotent. */
+  /** The keys of this server's group in the order of their names, read page by page. `deadlineMs` is for each page. */
+  list(
+    options: KeyCallOptions & { readonly prefix?: string; readonly withState?: boolean } = {},
+  ): AsyncIterable<v1.IResumeKeyRecord> {
+    const { prefix = "", withState = true } = options;
+    return this.#select({ group: this.#server.group ?? "", prefix, withState }, options);
+  }
+
+  async *#select(query: v1.IKeysQuery, options: KeyCallOptions): AsyncGenerator<v1.IResumeKeyRecord> {
+    for (let after: string | null = ""; after !== null; ) {
+      const page: v1.IStateAnswer = await this.#commands.query(
+        { keys: { ...query, after } },
+        this.#deadline(options),
+      );
+      yield* page.keys ?? [];
+      after = page.nextKey || null;
+    }
+  }
+
+  /**
+   * Tells the cluster of this server, and waits for its lease. The first claim does that by itself. Idempotent. Without a
+   * `deadlineMs` of its own, it also waits out the lease of a former process of this name.
+   */
   async register(options: KeyCallOptions = {}): Promise<void> {
-    await this.#leased(this.#deadline(options));
+    const waits =
+      options.deadlineMs === undefined && this.#server.incarnation === undefined && this.#lease === null;
+    const former = waits ? await this.#ownRecord() : undefined;
+    await this.#leased(this.#deadline(options) + (former?.leaseMs ?? 0));
+  }
+
+  async #ownRecord(): Promise<v1.INodeRecord | undefined> {
+    const { nodes } = await this.#commands.query({ nodes: {} }, this.#deadline());
+    return nodes?.find(({ name }) => name === this.#owner.node);
   }
 
   /** How long this server may still count on its keys; zero or less: it may have been declared down. */
@@ -130,13 +240,21 @@ export class ResumeKeys {
     return this.#lease?.leftMs() ?? 0;
   }
 
-  /** Stops gracefully: the calls of `once` end, and the keys go to the server's peers without waiting for its lease. */
-  async leave(options: KeyCallOptions = {}): Promise<void> {
-    if (this.#state !== "open") return;
+  /**
+   * Stops gracefully: the calls of `once` end, `onRecall` is called for each key, and the keys go to the server's peers without
+   * waiting for its lease. If an `onRecall` fails, so does this, and the keys move when the lease has expired.
+   */
+  leave(options: KeyCallOptions = {}): Promise<void> {
+    if (this.#state === "open") this.#left = this.#leave(options);
+    return this.#left ?? Promise.resolve();
+  }
+
+  async #leave(options: KeyCallOptions): Promise<void> {
     this.#state = "leaving";
     await Promise.allSettled(this.#running);
     try {
       if (this.#lease === null) return;
+      await this.#recallAll(options);
       this.#lease.close();
       const nodeDown = { node: this.#owner.node, incarnation: this.#owner.nodeIncarnation, cause: LEAVING };
       // Any rejection means that this incarnation has ended already.
@@ -146,10 +264,21 @@ export class ResumeKeys {
     }
   }
 
+  async #recallAll(options: KeyCallOptions): Promise<void> {
+    const { server: node, onRecall } = this.#server;
+    if (onRecall === undefined) return;
+    const owned: OwnedKey[] = [];
+    for await (const record of this.#select({ node }, options))
+      if (this.#commands.isMine(record)) owned.push({ key: record.key ?? "", epoch: record.epoch ?? 0 });
+    for (const recall of await Promise.allSettled(owned.map(async (key) => onRecall(key))))
+      if (recall.status === "rejected") throw recall.reason;
+  }
+
   /** Stops at once. The keys move when the lease has expired. */
   close(): void {
     this.#state = "closed";
     this.#membersTimer?.cancel();
+    this.#recoveries.close();
     this.#watch?.close();
     this.#lease?.close();
     this.#link.close();
@@ -166,18 +295,16 @@ export class ResumeKeys {
   }
 
   #inTurn<T>(key: string, task: () => Promise<T>): Promise<T> {
-    if (this.#state !== "open")
-      return Promise.reject(new HoldfastError(ErrorCode.STOPPING, "the server is stopping"));
-    const running = this.#tasks.run(key, task).finally(() => this.#running.delete(running));
-    this.#running.add(running);
-    return running;
+    return this.#beforeLeaving(() => this.#tasks.run(key, task));
   }
 
-  async #requests(atMs: number): Promise<KeyRequests> {
-    const { resolve } = this.#server;
-    if (resolve === undefined)
-      throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, "once() needs the option resolve of connectKeys");
-    return new KeyRequests(this.#commands, await this.#leased(atMs), resolve);
+  /** Starts a task for which `leave()` waits. */
+  #beforeLeaving<T>(task: () => Promise<T>): Promise<T> {
+    if (this.#state !== "open")
+      return Promise.reject(new HoldfastError(ErrorCode.STOPPING, "the server is stopping"));
+    const running = task().finally(() => this.#running.delete(running));
+    this.#running.add(running);
+    return running;
   }
 
   async #leased(atMs: number): Promise<KeyLease> {
@@ -193,7 +320,7 @@ export class ResumeKeys {
   async #register(atMs: number): Promise<KeyLease> {
     // Once registered, the server has one lease time to send its first heartbeat.
     const cluster = await this.#commands.query({ cluster: {} }, atMs);
-    const { node, revision } = await this.#registerNode(atMs);
+    const { node, revision } = await this.#registerNode(cluster.revision ?? 0, atMs);
     if (this.#state === "closed") throw new HoldfastError(ErrorCode.CANCELLED, "the connection was closed");
     const { server, onGain, onRecall, resolve, onLeaseExpired, onLeaseLost } = this.#server;
     const lease = new KeyLease(this.#network, this.#runtime, {
@@ -205,9 +332,13 @@ export class ResumeKeys {
       preferred: () => this.#link.address(),
       onCutOff: (address) => this.#link.leave(address),
       onExpired: () => this.#tell(() => onLeaseExpired?.()),
-      onLost: (error) => this.#tell(() => onLeaseLost?.(error)),
+      onLost: (error) => {
+        this.#recoveries.close();
+        this.#tell(() => onLeaseLost?.(error));
+      },
     });
     this.#lease = lease;
+    if (resolve) this.#requests = new KeyRequests(this.#commands, lease, resolve);
     this.#takeMembers(cluster);
     if (onGain ?? onRecall ?? resolve)
       this.#watch = new KeyWatch(this.#network, this.#runtime, {
@@ -221,18 +352,20 @@ export class ResumeKeys {
     return lease;
   }
 
-  async #registerNode(atMs: number): Promise<v1.ICommandResult> {
+  async #registerNode(seenRevision: number, atMs: number): Promise<v1.ICommandResult> {
     const afterPredecessor = this.#server.incarnation === undefined;
     const node = { ...nodeRecordOf(this.#server), incarnation: this.#owner.nodeIncarnation };
-    const command = { registerNode: { node, afterPredecessor } };
+    const command = { registerNode: { node, afterPredecessor, seenRevision } };
     const { response } = await this.#link.call({ command }, atMs - this.#runtime.clock.monotonicMs());
     const detail = response.error ?? response.result?.error;
     if (!detail || detail.code === ErrorCode.NO_CHANGE) return response.result ?? {};
+    // The cluster has forgotten some server meanwhile, and has to know that this is no late copy.
+    if (detail.code === ErrorCode.STALE_EPOCH && detail.epoch) return this.#registerNode(detail.epoch, atMs);
     if (!afterPredecessor || detail.code !== ErrorCode.PRECONDITION_FAILED || !detail.epoch)
       throw HoldfastError.fromDetail(detail);
     // The clock of an earlier process was ahead of this one's.
     this.#owner = { ...this.#owner, nodeIncarnation: this.#incarnationAfter(detail.epoch) };
-    return this.#registerNode(atMs);
+    return this.#registerNode(seenRevision, atMs);
   }
 
   #takeMembers({ members, cluster }: v1.IStateAnswer): void {
@@ -241,6 +374,7 @@ export class ResumeKeys {
       const isOrdered = (cluster?.level ?? 0) >= ORDERED_VERSION;
       this.#lease?.setCoordinators(voters, isOrdered);
       this.#link.leavesStalledNodes = isOrdered;
+      this.#commands.hasLifetimes = (cluster?.level ?? 0) >= LIFETIMES_VERSION;
     }
     this.#link.learn(voters);
     if (this.#state === "closed") return;
@@ -248,8 +382,20 @@ export class ResumeKeys {
       void this.#commands
         .query({ cluster: {} }, this.#deadline())
         .catch(() => ({}))
-        .then((response) => this.#takeMembers(response));
+        .then(async (response) => {
+          await this.#checkRegistration();
+          this.#takeMembers(response);
+        });
     });
+  }
+
+  /** A server that wakes up after the cluster has forgotten it gets no LEASE_LOST for its heartbeats. */
+  async #checkRegistration(): Promise<void> {
+    if (!this.#commands.hasLifetimes || this.leaseLeftMs() > 0) return;
+    const record = await this.#ownRecord().catch(() => null);
+    if (record === null || record?.incarnation === this.#owner.nodeIncarnation) return;
+    const text = `${this.#owner.node} was declared down, and the cluster has forgotten this incarnation`;
+    this.#lease?.lose(new HoldfastError(ErrorCode.LEASE_LOST, text));
   }
 
   /** A listener that throws is its program's bug: that surfaces as an uncaught error, outside the library's work. */
@@ -257,22 +403,17 @@ export class ResumeKeys {
     queueMicrotask(listener);
   }
 
-  #onEvent({ kind, key, effect }: v1.IEvent): void {
-    if (effect?.key && this.#commands.isMine(effect)) this.#recover(effect.key);
-    if (!key || !this.#commands.isMine(key)) return;
-    if (kind === "key-moved") this.#tell(() => this.#server.onGain?.(key));
-    else void this.#handOver({ key: key.key ?? "", epoch: key.epoch ?? 0 });
+  /** A server that leaves must not begin to work under a key that `onRecall` may have passed. */
+  #gained(key: v1.IResumeKeyRecord): void {
+    const { onGain } = this.#server;
+    if (onGain !== undefined && this.#state === "open") this.#tell(() => onGain(key));
   }
 
-  /** Resolves inherited effects now, since their client may never come back. If that fails, its next request tries again. */
-  #recover(key: string): void {
-    if (this.#server.resolve === undefined) return;
-    const recover = async () => {
-      const atMs = this.#deadline();
-      const [record] = (await this.#commands.read(key, atMs)).keys ?? [];
-      if (record && this.#commands.isMine(record)) await (await this.#requests(atMs)).recover({ key }, atMs);
-    };
-    this.#inTurn(key, recover).catch(() => undefined);
+  #onEvent({ kind, key, effect }: v1.IEvent): void {
+    if (effect?.key && this.#commands.isMine(effect)) this.#recoveries.now(effect.key);
+    if (!key || !this.#commands.isMine(key)) return;
+    if (kind === "key-moved") this.#gained(key);
+    else void this.#handOver({ key: key.key ?? "", epoch: key.epoch ?? 0 });
   }
 
   /** If `onRecall` or the hand-over fails, the leader recalls the key again, and in the end the transfer fails. */
@@ -283,7 +424,7 @@ export class ResumeKeys {
       await this.#server.onRecall?.(owned);
       await this.#commands.handOver(owned, this.#deadline()).catch(async () => {
         const kept = await this.get(owned.key);
-        if (kept && this.#commands.isMine(kept)) this.#tell(() => this.#server.onGain?.(kept));
+        if (kept && this.#commands.isMine(kept)) this.#gained(kept);
       });
     };
     await this.#inTurn(owned.key, handOver).catch(() => undefined);
@@ -309,4 +450,18 @@ export class ResumeKeys {
       after = page.nextKey || null;
     }
   }
+}
+
+/** Throws INVALID_ARGUMENT: the wire would silently cut a duration that does not fit. */
+function lifetimeOf({ ttlMs = 0, timeoutMs = 0 }: KeyLifetime): Required<KeyLifetime> {
+  for (const [name, ms] of [
+    ["ttlMs", ttlMs],
+    ["timeoutMs", timeoutMs],
+  ] as const)
+    if (!(typeof ms === "number" && ms >= 0 && ms <= DURATION_MS_MAX))
+      throw new HoldfastError(
+        ErrorCode.INVALID_ARGUMENT,
+        `${name} is ${ms}: a number up to ${DURATION_MS_MAX}, which is 49 days`,
+      );
+  return { ttlMs: Math.ceil(ttlMs), timeoutMs: Math.ceil(timeoutMs) };
 }

@@ -9,6 +9,7 @@ import {
   GrpcClientNetwork,
   type HoldfastError,
   type KeyServerOptions,
+  NOT_DONE,
   processRuntime,
   ResumeKeys,
 } from "../../src/client/index.js";
@@ -93,7 +94,7 @@ describe("resume keys on three nodes", function () {
     assert.equal(await run(4), "request 4");
     assert.deepEqual(done, ["request 1", "request 2", "request 3", "request 4"]);
     await assert.rejects(
-      server("b", { resolve: () => undefined }).once(group, 5, { intent: () => 0, effect: () => 0 }),
+      server("b", { resolve: () => NOT_DONE }).once(group, 5, { intent: () => 0, effect: () => 0 }),
       (error: HoldfastError) =>
         error.code === ErrorCode.NOT_OWNER && error.extras.owner?.grpcAddress === "a:1",
     );
@@ -158,7 +159,7 @@ describe("resume keys on three nodes", function () {
   });
 
   it("move only when the request in flight has ended", async () => {
-    const [a, b] = [server("a", { resolve: () => undefined }), server("b", { resolve: () => undefined })];
+    const [a, b] = [server("a", { resolve: () => NOT_DONE }), server("b", { resolve: () => NOT_DONE })];
     let finish: ((response: string) => void) | undefined;
     await b.register();
     const running = a.once(group, 1, {

@@ -59,14 +59,14 @@ export async function leaveKeysAndTokens(
 /** Today's `once` gets the records of `state`, and hands the release's intent to `resolve` instead of running the effect again. */
 export async function assertResolves(state: StateView): Promise<void> {
   const commands = {
-    claim: () => state.key(UNFINISHED),
-    read: () => ({ effects: state.effectsOfKey(UNFINISHED) }),
+    open: () => ({ key: state.key(UNFINISHED), effects: state.effectsOfKey(UNFINISHED) }),
     isMine: () => true,
-    finish: () => undefined,
+    finish: () => Promise.resolve(),
   } as unknown as KeyCommands;
   const lease = { held: () => undefined, leftMs: () => CALL_MS } as unknown as KeyLease;
   const requests = new KeyRequests(commands, lease, (intent) => ({ resolved: intent }));
-  assert.deepEqual(await requests.run({ key: UNFINISHED }, 1, AGAIN, Infinity), { resolved: INTENT });
+  const call = { key: UNFINISHED, request: 1, steps: AGAIN, timeoutMs: 0, ttlMs: 0, atMs: Infinity };
+  assert.deepEqual((await requests.run(call)).response, { resolved: INTENT });
 }
 
 /** In a restored cluster, the server's next incarnation repeats both requests. A restore drops the intents without an outcome. */

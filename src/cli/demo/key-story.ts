@@ -1,5 +1,5 @@
 import { askAny } from "../../admin/ask.js";
-import { connectKeys, type ResumeKeys } from "../../client/index.js";
+import { connectKeys, NOT_DONE, type ResumeKeys } from "../../client/index.js";
 import { pollUntil } from "../check/wait.js";
 import type { Claims } from "./claims.js";
 
@@ -14,7 +14,7 @@ export async function playKeyStory(endpoints: readonly string[], claims: Claims)
   let effects = 0;
   const effect = () => ({ upload: ++effects });
   const start = (server: string) =>
-    connectKeys({ nodes: endpoints, server, group: "uploads", leaseMs: LEASE_MS, resolve: () => undefined });
+    connectKeys({ nodes: endpoints, server, group: "uploads", leaseMs: LEASE_MS, resolve: () => NOT_DONE });
   const [first, second] = [start("upload-a"), start("upload-b")];
   const request = (keys: ResumeKeys) => keys.once(KEY, 1, { intent: () => "upload", effect });
   const repeatAt = async (keys: ResumeKeys, name: string) => {

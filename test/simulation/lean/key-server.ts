@@ -1,4 +1,10 @@
-import { type EffectContext, ErrorCode, HoldfastError, ResumeKeys } from "../../../src/client/index.js";
+import {
+  type EffectContext,
+  ErrorCode,
+  HoldfastError,
+  NOT_DONE,
+  ResumeKeys,
+} from "../../../src/client/index.js";
 import { resolveOptions } from "../../../src/client/options.js";
 import { addressOf } from "../../../src/testing/cluster-world/cluster-node.js";
 import { SimClock, SimProcess, Violation } from "../../../src/testing/sim/index.js";
@@ -138,10 +144,10 @@ export class KeyServer {
     process: SimProcess,
     intent: Intent,
     context: EffectContext,
-  ): Promise<number | undefined> {
+  ): Promise<number | typeof NOT_DONE> {
     const place = (this.ledger.get(context.key) ?? []).indexOf(intent.request) + 1;
     this.world.sim.tally.situation("unfinished effect of a key resolved");
     if (place > 0) return place;
-    return this.prng.chance(0.5) ? this.effect(process, intent, context) : undefined;
+    return this.prng.chance(0.5) ? this.effect(process, intent, context) : NOT_DONE;
   }
 }
