@@ -21,9 +21,6 @@ export interface EventParts {
 /** Events per message: small enough for the message limit whatever they carry. */
 const CHUNK = 200;
 
-/** Bytes buffered for a slow reader before it is disconnected; it resumes by its token. */
-const WAITING_BYTES_MAX = 4 * 1024 * 1024;
-
 /** Timeout of the read barrier; without a quorum the node sends what it has. */
 const BARRIER_MS = 300;
 
@@ -80,10 +77,6 @@ export async function streamEvents(
   const stop = parts.events.listen((events) => {
     const fresh = events.filter(wanted);
     if (fresh.length === 0) return;
-    if (call.writableLength > WAITING_BYTES_MAX) {
-      call.end();
-      return;
-    }
     call.write({
       ...head,
       clusterTimeMs: Math.round(parts.replica.clusterTimeMs()),

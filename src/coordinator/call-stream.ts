@@ -11,6 +11,10 @@ import type { Coordinator } from "./coordinator.js";
 type Call = ServerDuplexStream<v1.ICoordinatorRequest, v1.ICoordinatorResponse>;
 
 const NO_COMMAND: v1.ICommand = {};
+/** A query of more than one key can have a response of megabytes, so it counts as this many calls. */
+const LISTING_WEIGHT = 256;
+
+const weightOf = ({ query }: v1.ICoordinatorRequest): number => (query && !query.key ? LISTING_WEIGHT : 1);
 
 /**
  * Commands and queries in, answers out as they come. Answers of one turn leave in one frame, if the caller takes that.
@@ -68,8 +72,9 @@ export class CallStream {
       this.waiting.push(request);
       return;
     }
-    this.inFlight++;
-    if (this.inFlight === this.max && !this.paused) {
+    const weight = weightOf(request);
+    this.inFlight += weight;
+    if (this.inFlight >= this.max && !this.paused) {
       this.paused = true;
       this.call.pause();
     }
@@ -77,19 +82,19 @@ export class CallStream {
     if (request.query)
       return void this.coordinator
         .queryFor(this.subject, request.query)
-        .then((response) => this.respond({ id, answer: response }));
+        .then((response) => this.respond({ id, answer: response }, weight));
     const command = request.command ?? NO_COMMAND;
     const stranger = rejectCommand(this.subject, command);
     if (stranger !== null) return this.respond({ id, result: { error: stranger } });
     this.coordinator.executeWith(command, undefined, (result) => this.respond({ id, result }));
   }
 
-  private respond(response: v1.ICoordinatorResponse): void {
-    this.inFlight--;
+  private respond(response: v1.ICoordinatorResponse, weight = 1): void {
+    this.inFlight -= weight;
     if (this.open) this.responses.push(response);
-    const next = this.waiting.shift();
-    if (next !== undefined) return this.begin(next);
-    if (this.paused) {
+    while (this.inFlight < this.max && this.waiting.length > 0)
+      this.begin(this.waiting.shift() as v1.ICoordinatorRequest);
+    if (this.paused && this.inFlight < this.max) {
       this.paused = false;
       this.call.resume();
     }

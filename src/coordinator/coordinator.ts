@@ -345,10 +345,13 @@ export class Coordinator {
     const error = rejectQuery(subject, query);
     if (error !== null) return { error };
     const view = this.viewOf(subject);
-    if (!query.keys) return view.answer(await this.query(query, deadlineMs));
+    if (query.key) return view.answer(await this.query(query, deadlineMs));
     const barrier = await this.query({ stale: query.stale ?? false, cluster: {} }, deadlineMs);
     if (barrier.error) return barrier;
     const pause = () => new Promise<void>((resolve) => this.runtime.scheduler.soon(resolve));
+    // One barrier releases many queries. Each large response is encoded before the next is built, or all would be in the heap at once.
+    await pause();
+    if (!query.keys) return view.answer(respondToQuery(query, this.replica.state, this.replica.appliedIndex));
     return {
       revision: barrier.revision ?? 0,
       ...(await keyPage(this.replica.state, query.keys, view, pause)),

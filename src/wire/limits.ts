@@ -11,6 +11,10 @@ export const limits = {
   frameCallsMax: 256,
   /** A frame is closed before it would grow beyond this; what is larger alone has a frame for itself. */
   frameBytes: 64 * 1024,
+  /** Responses of one call that its client has not read, before the node reads no more of its requests. */
+  rpcUnreadBytesMax: 8 * 1024 * 1024,
+  /** The same of all calls of a node. Beyond it, the call that has read nothing for longest is reset. */
+  rpcNodeUnreadBytesMax: 256 * 1024 * 1024,
   /** One read or write of file data: large enough to stream, small enough to keep the event loop under a few ms. */
   chunkBytesMax: 256 * 1024,
   /** The same in a session of a client, where all members know it: each piece costs a call, whatever its length. */

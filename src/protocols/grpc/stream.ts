@@ -9,13 +9,8 @@ import { Turns } from "../turns.js";
 /** Calls of one stream that may be in progress before no more is read from it, and what they may carry both ways. */
 const IN_FLIGHT_MAX = 256;
 const BYTES_IN_FLIGHT_MAX = 32 * 1024 * 1024;
-/** Answers that may wait for a slow reader before no more is read from it. */
-const UNSENT_MAX = 64;
 
-/**
- * One FileService.Session stream as a channel of the file node. A client that does not read its responses is not read
- * from either: what it can make this node hold is bounded by its calls in progress.
- */
+/** One FileService.Session stream as a channel of the file node. */
 export function serveStream(
   node: FileNode,
   peer: PeerInfo,
@@ -28,11 +23,7 @@ export function serveStream(
   let paused = false;
 
   const regulate = () => {
-    const full =
-      turns.isWaiting ||
-      inFlight >= IN_FLIGHT_MAX ||
-      bytesInFlight >= BYTES_IN_FLIGHT_MAX ||
-      stream.writableLength >= UNSENT_MAX;
+    const full = turns.isWaiting || inFlight >= IN_FLIGHT_MAX || bytesInFlight >= BYTES_IN_FLIGHT_MAX;
     if (full === paused) return;
     paused = full;
     if (full) stream.pause();
@@ -73,7 +64,6 @@ export function serveStream(
     if (open) stream.end();
     close();
   };
-  stream.on("drain", regulate);
   stream.on("end", () => {
     ended = true;
     if (inFlight === 0) finish();

@@ -16,7 +16,10 @@ export class UnaryCall extends Exchange {
     if (this.request === undefined) return this.reject(invalid("it brings no request"));
     this.method.handle(this, (error, reply) => {
       if (error) return this.finish(error);
-      this.send(reply);
+      const bytes = this.encode(reply);
+      if (bytes === null) return;
+      this.backlog.add(bytes);
+      this.send(bytes);
       this.finish();
     });
   }
@@ -60,14 +63,27 @@ export class StreamingCall extends Exchange {
 /** What carries the messages of a call: an HTTP/2 stream, or a raw TCP stream. */
 export type CallTransport = Pick<
   Exchange,
-  "metadata" | "getDeadline" | "getPeer" | "getAuthContext" | "read" | "send" | "finish"
+  | "metadata"
+  | "getDeadline"
+  | "getPeer"
+  | "getAuthContext"
+  | "read"
+  | "encode"
+  | "send"
+  | "finish"
+  | "backlog"
 >;
 
-/** The messages of a call as a stream of objects, as handlers written for grpc-js want them. */
+/**
+ * The messages of a call as a stream of objects, as handlers written for grpc-js want them. While the caller's backlog is full, the
+ * handler gets no further request.
+ */
 export class MessageStream extends Duplex {
   request: unknown = undefined;
   cancelled = false;
   private ending: Ending | undefined;
+  private pausedByHandler = false;
+  private pausedByBacklog = false;
 
   constructor(
     private readonly call: CallTransport,
@@ -118,12 +134,43 @@ export class MessageStream extends Duplex {
     });
   }
 
+  override pause(): this {
+    this.pausedByHandler = true;
+    return super.pause();
+  }
+
+  override resume(): this {
+    this.pausedByHandler = false;
+    return this.pausedByBacklog ? this : super.resume();
+  }
+
+  /** A response is encoded at once, so that what waits has a known size and is outside the heap. */
+  override write(message: unknown, sent?: unknown): boolean {
+    const bytes = this.writable ? this.call.encode(message) : null;
+    if (bytes === null) return false;
+    this.call.backlog.add(bytes);
+    const takesMore = super.write(bytes, sent as (() => void) | undefined);
+    this.regulate();
+    return takesMore;
+  }
+
+  private regulate(): void {
+    if (this.call.backlog.isFull === this.pausedByBacklog) return;
+    this.pausedByBacklog = !this.pausedByBacklog;
+    if (this.pausedByBacklog) super.pause();
+    else if (!this.pausedByHandler) super.resume();
+  }
+
   override _read(): void {
     this.call.read();
   }
 
-  override _write(message: unknown, _encoding: string, sent: () => void): void {
-    this.call.send(message, sent);
+  override _write(bytes: Buffer, _encoding: string, sent: () => void): void {
+    this.call.send(bytes, () => {
+      this.call.backlog.sent(bytes);
+      this.regulate();
+      sent();
+    });
   }
 
   override _final(done: () => void): void {

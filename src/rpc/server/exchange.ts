@@ -1,10 +1,16 @@
 import { EventEmitter } from "node:events";
-import type { IncomingHttpHeaders, OutgoingHttpHeaders, ServerHttp2Stream } from "node:http2";
+import {
+  constants,
+  type IncomingHttpHeaders,
+  type OutgoingHttpHeaders,
+  type ServerHttp2Stream,
+} from "node:http2";
 import { Metadata, type MethodDefinition, type ServiceError, status } from "@grpc/grpc-js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { toServiceError } from "../../wire/grpc-errors.js";
 import { shorten } from "../../wire/text.js";
 import { RESPONSE_BYTES_MAX, MessageReader, decompress, writeMessage } from "../messages.js";
+import { Backlog, type Backlogs } from "./backlog.js";
 
 /** How a call ends, as handlers written for grpc-js say it. */
 export type Ending = Partial<Pick<ServiceError, "code" | "details" | "metadata">>;
@@ -27,6 +33,7 @@ export interface Incoming {
   readonly headers: IncomingHttpHeaders;
   readonly method: Method;
   readonly caller: Caller;
+  readonly backlogs: Backlogs;
 }
 
 const HEAD = {
@@ -62,6 +69,7 @@ export function invalid(why: string): HoldfastError {
 export abstract class Exchange extends EventEmitter {
   cancelled = false;
   readonly method: Method;
+  readonly backlog: Backlog;
   private readonly stream: ServerHttp2Stream;
   private readonly headers: IncomingHttpHeaders;
   private readonly caller: Caller;
@@ -73,7 +81,7 @@ export abstract class Exchange extends EventEmitter {
   private over = false;
 
   constructor(
-    { stream, headers, method, caller }: Incoming,
+    { stream, headers, method, caller, backlogs }: Incoming,
     private readonly onClosed: () => void,
   ) {
     super();
@@ -81,6 +89,8 @@ export abstract class Exchange extends EventEmitter {
     this.headers = headers;
     this.method = method;
     this.caller = caller;
+    // A status would wait behind the unread responses. gRPC reports this reset as RESOURCE_EXHAUSTED.
+    this.backlog = new Backlog(backlogs, () => stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM));
   }
 
   /** False: it wants no more for now, until it calls `read`. */
@@ -109,6 +119,7 @@ export abstract class Exchange extends EventEmitter {
   begin(): void {
     const { stream, headers } = this;
     stream.on("close", () => {
+      this.backlog.close();
       this.cancelled = !this.over;
       this.end();
     });
@@ -143,25 +154,26 @@ export abstract class Exchange extends EventEmitter {
   }
 
   /** `sent` is called when backpressure allows the next. */
-  send(message: unknown, sent: () => void = () => undefined): void {
+  send(bytes: Buffer, sent: () => void = () => undefined): void {
     const { stream } = this;
     if (this.isOver) return;
-    let bytes: Buffer;
-    try {
-      bytes = this.encoded(message);
-    } catch (error) {
-      return this.reject(error);
-    }
     if (!this.responded) stream.respond(HEAD, WITH_TRAILERS);
     this.responded = true;
     if (writeMessage(stream, bytes)) sent();
     else stream.once("drain", sent);
   }
 
-  private encoded(message: unknown): Buffer {
-    const bytes = this.method.responseSerialize(message);
-    if (bytes.length <= RESPONSE_BYTES_MAX) return bytes;
-    throw new HoldfastError(ErrorCode.LIMIT_EXCEEDED, `its response has ${bytes.length} bytes`);
+  /** Null if the call is over, or ends because the response cannot be sent. */
+  encode(message: unknown): Buffer | null {
+    if (this.isOver) return null;
+    try {
+      const bytes = this.method.responseSerialize(message);
+      if (bytes.length <= RESPONSE_BYTES_MAX) return bytes;
+      throw new HoldfastError(ErrorCode.LIMIT_EXCEEDED, `its response has ${bytes.length} bytes`);
+    } catch (error) {
+      this.reject(error);
+      return null;
+    }
   }
 
   /** Ends the call. */

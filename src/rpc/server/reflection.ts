@@ -9,15 +9,12 @@ export function reflectionHandlers(services: () => readonly string[]): UntypedSe
   return {
     ServerReflectionInfo: (stream: ServerDuplexStream<Request, Response>) => {
       stream.on("data", (request: Request) => {
-        const response = {
+        stream.write({
           validHost: request.host,
           originalRequest: request,
           ...respond(request, services()),
-        };
-        // A response is thousands of times as large as its request.
-        if (!stream.write(response)) stream.pause();
+        });
       });
-      stream.on("drain", () => stream.resume());
       stream.on("end", () => stream.end());
     },
   };

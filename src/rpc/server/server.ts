@@ -6,6 +6,7 @@ import { within } from "../../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { toServiceError } from "../../wire/grpc-errors.js";
 import { STANDARD_SERVICE_NAMES, standardServices } from "../../wire/standard-services.js";
+import { Backlogs } from "./backlog.js";
 import { UnaryCall, StreamingCall } from "./calls.js";
 import { type ConnectionLimits, Connections, type MakeTlsServer } from "./connections.js";
 import { TcpCall } from "./tcp-call.js";
@@ -56,6 +57,7 @@ export class GrpcServer {
   constructor(
     private readonly config: ServerSettings,
     makeTlsServer?: MakeTlsServer,
+    private readonly backlogs = new Backlogs(),
   ) {
     this.connections = new Connections(
       makeTlsServer,
@@ -119,7 +121,7 @@ export class GrpcServer {
     const method = this.methods.get(headers[":path"] ?? "");
     if (method === undefined || !headers["content-type"]?.startsWith("application/grpc"))
       return rejectCall(stream, headers);
-    const incoming = { stream, headers, method, caller };
+    const incoming = { stream, headers, method, caller, backlogs: this.backlogs };
     if (method.requestStream || method.responseStream) {
       const call: StreamingCall = new StreamingCall(incoming, () => this.streams.delete(call));
       this.streams.add(call);
@@ -134,7 +136,8 @@ export class GrpcServer {
   }
 
   private tcpCall(socket: Socket, caller: Caller): void {
-    const call = new TcpCall(socket, caller, this.methods, this.config.options.connectionSilenceMsMax);
+    const { connectionSilenceMsMax } = this.config.options;
+    const call = new TcpCall(socket, caller, this.methods, connectionSilenceMsMax, this.backlogs);
     this.tcpCalls.set(call, new Promise((resolve) => socket.on("close", () => resolve())));
     socket.on("close", () => this.tcpCalls.delete(call));
   }

@@ -4,6 +4,7 @@ import { TcpStream, PREFACE, KEEPALIVE_MS } from "../tcp-stream.js";
 import { readInto } from "../../runtime/read-into.js";
 import { HoldfastError } from "../../wire/errors.js";
 import { fromServiceError } from "../../wire/grpc-errors.js";
+import { Backlog, type Backlogs } from "./backlog.js";
 import { type CallTransport, MessageStream } from "./calls.js";
 import { type Caller, type Ending, invalid, type Method, unknownMethod } from "./exchange.js";
 
@@ -17,6 +18,7 @@ export class TcpCall implements CallTransport {
   readonly metadata = new Metadata();
   /** Undefined until the caller has named it. */
   method: Method | undefined;
+  readonly backlog: Backlog;
   private readonly messages: MessageStream = new MessageStream(this, true);
   private readonly stream: TcpStream;
   private over = false;
@@ -27,7 +29,9 @@ export class TcpCall implements CallTransport {
     private readonly caller: Caller,
     private readonly methods: ReadonlyMap<string, Method>,
     private readonly silenceMsMax: number,
+    backlogs: Backlogs,
   ) {
+    this.backlog = new Backlog(backlogs, () => socket.destroy());
     this.stream = new TcpStream(socket, {
       onMessage: (bytes) => (this.method ? this.received(this.method, bytes) : this.open(bytes)),
       onEnd: () => this.messages.push(null),
@@ -36,7 +40,10 @@ export class TcpCall implements CallTransport {
     this.stream.keepAlive(KEEPALIVE_MS, silenceMsMax);
     readInto(socket, { rest: () => this.stream.reader.rest(), take: (bytes) => this.stream.take(bytes) });
     socket.on("end", () => socket.destroy());
-    socket.on("close", () => this.end(null));
+    socket.on("close", () => {
+      this.backlog.close();
+      this.end(null);
+    });
     socket.write(PREFACE);
     socket.resume();
   }
@@ -57,14 +64,18 @@ export class TcpCall implements CallTransport {
     if (this.socket.isPaused()) this.socket.resume();
   }
 
-  send(message: unknown, sent: () => void): void {
-    if (this.over || this.method === undefined) return;
-    let bytes: Buffer;
+  encode(message: unknown): Buffer | null {
+    if (this.over || this.socket.destroyed || this.method === undefined) return null;
     try {
-      bytes = this.method.responseSerialize(message);
+      return this.method.responseSerialize(message);
     } catch (error) {
-      return this.end(HoldfastError.from(error));
+      this.end(HoldfastError.from(error));
+      return null;
     }
+  }
+
+  send(bytes: Buffer, sent: () => void): void {
+    if (this.over) return;
     if (this.stream.send(bytes)) sent();
     else this.socket.once("drain", sent);
   }
