@@ -5,13 +5,18 @@
 import { fileURLToPath } from "node:url";
 import { z } from "zod";
 import { planSchema } from "../dist/src/cli/deploy/plan.js";
-import { configSchema } from "../dist/src/node/config-schema.js";
+import { configSchema, reloaded } from "../dist/src/node/config-schema.js";
 import { settablePaths } from "../dist/src/node/config.js";
 import { EFFECTS, fieldsWith } from "../dist/src/node/schema/share.js";
+import { fieldsOf } from "../dist/src/node/schema/structure.js";
 import { wrapProse } from "./wrap-prose.mjs";
 
 const code = (names) => names.map((name) => `\`${name}\``).join(", ");
 const jsonOf = (schema) => z.toJSONSchema(schema, { io: "input", unrepresentable: "any" });
+const reloadedIn = (schema, path = []) =>
+  reloaded.has(schema)
+    ? [path.join(".")]
+    : [...fieldsOf(schema)].flatMap(([key, inner]) => reloadedIn(inner, [...path, key]));
 const settable = settablePaths().filter((path) => !path.startsWith("options."));
 
 const CLUSTER_EXAMPLE = `name: office
@@ -85,7 +90,7 @@ export const PAGES = {
         },
       ],
       "When a change takes effect": [
-        "A running node follows `tls.operators` and `console.operators` in its file, and the fields of a share as below. Other fields count from its next start.",
+        `A running node follows ${code(reloadedIn(configSchema))} in its file, and the fields of a share as below. Other fields count from its next start, and \`holdfast status\` says so.`,
         {
           head: ["fields of a share", "when"],
           rows: Object.entries(EFFECTS).map(([effect, when]) => [code(fieldsWith(effect)), when]),

@@ -21,6 +21,9 @@ const memberSchema = z.strictObject({
   http: address.describe("`host:port` of its health checks and metrics."),
 });
 
+/** The fields that a running node takes up. A change of any other waits for a restart, and `status` says so. */
+export const reloaded = z.registry();
+
 const tlsSchema = z.strictObject({
   cert: z.string().min(1).describe("This node's certificate file."),
   key: z.string().min(1).describe("Its private key file."),
@@ -33,13 +36,15 @@ const tlsSchema = z.strictObject({
     .optional()
     .describe(
       "Common names of the certificates that may change the cluster, besides those of its members. If unset, every certificate signed by the CA may.",
-    ),
+    )
+    .register(reloaded),
   keyGroups: z
     .record(z.string().min(1).max(256), z.array(z.string().min(1).max(64)).min(1).max(1_000))
     .optional()
     .describe(
       "For each group of file servers, the common names of its certificates. Only those and operators may read or claim the group's resume keys. Requires `operators`.",
-    ),
+    )
+    .register(reloaded),
 });
 
 const consoleSchema = z.strictObject({
@@ -50,7 +55,8 @@ const consoleSchema = z.strictObject({
     .array(z.string().min(1).max(64))
     .min(1)
     .max(256)
-    .describe("Local users who may sign in and change the cluster there."),
+    .describe("Local users who may sign in and change the cluster there.")
+    .register(reloaded),
 });
 
 /** Every field of a node's configuration file. docs/reference/configuration.md is made from it. */

@@ -1,5 +1,6 @@
 import { statSync } from "node:fs";
 import { readFile, stat } from "node:fs/promises";
+import { isDeepStrictEqual } from "node:util";
 import { exposuresOf } from "../access/exposure.js";
 import { type Accounts, ClusterAccounts } from "../auth/accounts.js";
 import type { HostIds } from "../auth/host/host-ids.js";
@@ -18,7 +19,7 @@ import { type ConfigSources, loadConfig, type NodeConfig } from "./config.js";
 import { nfsWarnings } from "./schema/nfs.js";
 import { hostIdsWarnings } from "./host-ids.js";
 import { AccountCheck, isQualified, type Lists } from "./principals.js";
-import { changedMembers, changedSettings } from "./changed-settings.js";
+import { changedMembers, changedSettings, withReloaded } from "./changed-settings.js";
 import { fieldsWith } from "./schema/share.js";
 import { copyDefinitions } from "./shares/definitions-copy.js";
 import { idleShareSettings, reloadedShares, unappliedShareSettings } from "./shares/unapplied.js";
@@ -36,20 +37,13 @@ import {
 import { rightsDigest, rightsOf } from "./shares/share-settings.js";
 import { type Condition, conditionIf, lineOf } from "../wire/conditions.js";
 
-/** The part of a configuration that says who may do what. */
-interface Rules {
-  readonly shares: NodeConfig["shares"];
-  readonly operators: readonly string[] | undefined;
-  readonly keyGroups: Readonly<Record<string, readonly string[]>> | undefined;
-  readonly consoleOperators: readonly string[];
-}
-
 /**
- * Who may do what, as the configuration file says now: the fields of the shares that take effect at a reload, `tls.operators` and
- * `console.operators`. Shares that operators have defined in the cluster win over the file. Ask at each use, and keep no copy.
+ * Who may do what, as the configuration file says now: the fields of the shares that take effect at a reload, and those that the
+ * schema marks as `reloaded`. Shares that operators have defined in the cluster win over the file. Ask at each use, and keep no copy.
  */
 export class Rights {
-  private rules: Rules;
+  /** The file as far as it is in force. */
+  private running: NodeConfig;
   private readonly atStart: NodeConfig;
   /** The file as it was last read, whether that is in force or not. */
   private written: NodeConfig;
@@ -89,7 +83,7 @@ export class Rights {
     private readonly log: Log,
     sources?: ConfigSources,
   ) {
-    const { shares, tls, console } = config;
+    const { shares, tls } = config;
     this.accounts = new ClusterAccounts({
       clusterId: config.cluster.id,
       members: () => this.users?.members() ?? [],
@@ -98,7 +92,7 @@ export class Rights {
       hostIds: () => this.hostIds,
       principals: () => [
         ...(tls === undefined ? ["anonymous"] : []),
-        ...(this.rules.operators ?? []),
+        ...(this.operators ?? []),
         ...this.inForce.shares.flatMap(({ users = [], writers = [] }) => [...users, ...writers]),
       ],
     });
@@ -106,15 +100,9 @@ export class Rights {
       this.accounts.refresh();
       this.doubts = null;
     });
-    this.written = this.atStart = structuredClone(config);
+    this.running = this.written = this.atStart = structuredClone(config);
     this.hasTls = tls !== undefined;
     this.nfs = config.nfs;
-    this.rules = {
-      shares,
-      operators: tls?.operators,
-      keyGroups: tls?.keyGroups,
-      consoleOperators: console?.operators ?? [],
-    };
     this.host = { shareRoots: config.shareRoots, domain: config.domain };
     this.inForce = catalogOf(shares, [], this.host);
     this.apply();
@@ -213,7 +201,7 @@ export class Rights {
   }
 
   get sharesInFile(): readonly Share[] {
-    return this.rules.shares;
+    return this.running.shares;
   }
 
   /** The identity of a principal that has not brought one from a domain. */
@@ -232,16 +220,18 @@ export class Rights {
 
   /** `tls.operators`; undefined: everybody who is let in. */
   get operators(): readonly string[] | undefined {
-    return this.rules.operators;
+    return this.running.tls?.operators;
   }
 
-  get keyGroups(): Rules["keyGroups"] {
-    return this.rules.keyGroups;
+  get keyGroups(): Readonly<Record<string, readonly string[]>> | undefined {
+    return this.running.tls?.keyGroups;
   }
 
   /** Only local users sign in there: `OFFICE\anna` must not make the local anna an operator. */
   get consoleOperators(): readonly string[] {
-    return this.rules.consoleOperators.filter((name) => this.host.domain === undefined || !isQualified(name));
+    return (this.running.console?.operators ?? []).filter(
+      (name) => this.host.domain === undefined || !isQualified(name),
+    );
   }
 
   /** Judges the entries of lists by the users that there are now. */
@@ -274,8 +264,8 @@ export class Rights {
   /** What the file says, and is not in force. */
   private unapplied(): Condition[] {
     return [
-      ...unappliedShareSettings(this.written.shares, this.rules.shares, this.records, this.host),
-      ...changedSettings(this.atStart, this.written),
+      ...unappliedShareSettings(this.written.shares, this.running.shares, this.records, this.host),
+      ...changedSettings(this.running, this.written),
     ];
   }
 
@@ -291,13 +281,12 @@ export class Rights {
   private readonly findUser = (name: string) => this.users?.find(name) ?? null;
 
   private get lists(): Lists {
-    const { operators, consoleOperators } = this.rules;
-    const tls = this.hasTls ? { operators } : undefined;
+    const tls = this.hasTls ? { operators: this.operators } : undefined;
     return {
       shares: this.inForce.shares,
       tls,
       domain: this.host.domain,
-      console: { operators: consoleOperators },
+      console: { operators: this.running.console?.operators ?? [] },
     };
   }
 
@@ -346,29 +335,24 @@ export class Rights {
     const known = this.unapplied().map(lineOf);
     this.written = fresh;
     this.doubts = null;
-    const before = textOf(this.rules);
     const digest = this.digest;
-    this.take(fresh);
+    const hasChanged = this.take(fresh);
     const warnings = this.unapplied()
       .map(lineOf)
       .filter((warning) => !known.includes(warning));
     for (const warning of warnings) this.log.warn({}, warning);
-    if (before !== textOf(this.rules) && (warnings.length === 0 || digest !== this.digest))
+    if (hasChanged && (warnings.length === 0 || digest !== this.digest))
       this.log.info({}, "the permissions in the configuration file have changed, and are in effect");
   }
 
-  // A share, `tls` or `console` that has left the file is served until the next start, and must not be open to all meanwhile.
-  private take({ shares, tls, console }: NodeConfig): void {
-    const before = this.rules;
-    const rules: Rules = {
-      shares: reloadedShares(before.shares, shares),
-      operators: tls === undefined || !this.hasTls ? before.operators : tls.operators,
-      keyGroups: tls === undefined || !this.hasTls ? before.keyGroups : tls.keyGroups,
-      consoleOperators: console?.operators ?? before.consoleOperators,
-    };
-    if (textOf(rules) === textOf(before)) return;
-    this.rules = rules;
+  /** True if something has changed. A share that has left the file is served until the next start. */
+  private take(written: NodeConfig): boolean {
+    const before = this.running;
+    const shares = reloadedShares(before.shares, written.shares);
+    this.running = { ...withReloaded(before, written), shares };
+    if (isDeepStrictEqual(asData(this.running), asData(before))) return false;
     this.apply();
+    return true;
   }
 
   private apply(): void {
@@ -376,7 +360,7 @@ export class Rights {
     for (const { name, definition } of this.records)
       if (definition === REMOVED)
         for (const known of [this.aliases, this.opened, this.doubted]) known.delete(name ?? "");
-    const catalog = catalogOf(this.rules.shares, this.records, this.host, this.allAliases(), this.opened);
+    const catalog = catalogOf(this.running.shares, this.records, this.host, this.allAliases(), this.opened);
     this.inForce = withoutDoubted(catalog, this.doubted);
     const { shares, closed } = this.inForce;
     this.judge = rightsOf(shares, closed);
@@ -391,6 +375,5 @@ export class Rights {
   }
 }
 
-function textOf({ shares, operators, consoleOperators }: Rules): string {
-  return JSON.stringify([rightsDigest(shares), operators, consoleOperators]);
-}
+/** A field that is undefined equals one that is absent. */
+const asData = (config: NodeConfig): unknown => JSON.parse(JSON.stringify(config));
