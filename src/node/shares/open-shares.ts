@@ -121,14 +121,20 @@ export function monitorFactory(parts: ShareParts): (share: Share) => ShareMonito
       },
       contentRejection: async () => (await parts.located?.(opened)) || sambaAclRejection(path, current()),
       protectionDoubt: async () => (await parts.protectionDoubt?.(name)) ?? "",
+      markTree() {
+        // A node of an earlier release would turn the setting off, and leave the mark behind.
+        if (!isPortable()) return null;
+        const settings = current();
+        const protection = protectionOf(settings);
+        if (protection === null) return Promise.resolve();
+        if (!isProtectedEverywhere(replica.state, config.name, settings)) return null;
+        return isAlsoServedOtherwise(settings, config.shares).then((isShared) =>
+          isShared ? undefined : markTree(path, protection, { name: newId() }),
+        );
+      },
       async updateTree(vfs, isStopped) {
-        // A node of an earlier release would turn a setting off, or rename a link, and leave the mark or the record behind.
+        // A node of an earlier release would rename a link, and leave its record behind.
         if (!isPortable() || isStopped()) return false;
-        const protection = protectionOf(current());
-        if (protection !== null && !isProtectedEverywhere(replica.state, config.name, current()))
-          return false;
-        if (protection !== null && !(await isAlsoServedOtherwise(current(), config.shares)))
-          await markTree(path, protection, { name: newId() });
         migrateOwners(vfs, isStopped).then(
           (files) =>
             files > 0 &&

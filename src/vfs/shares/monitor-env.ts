@@ -47,6 +47,8 @@ export interface ShareMonitorEnv {
   contentRejection?(): Promise<string>;
   /** Why the files may have lost their protection, as after a restore; empty if they have not. Asked at each check. */
   protectionDoubt?(): Promise<string>;
+  /** Gives the tree the mark of its protection, if it has any. Null: that is not due yet. */
+  markTree?(): Promise<void> | null;
   /** Brings what the tree stores about itself up to date, once for each directory in use. False: ask again at the next probe. */
   updateTree?(vfs: Vfs, isStopped: () => boolean): Promise<boolean>;
 }

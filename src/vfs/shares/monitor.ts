@@ -152,7 +152,7 @@ export class ShareMonitor implements GroupMember, Probed {
     this.isServed = true;
     if (mount !== null) this.group.add(this);
     // A share that is removed meanwhile has to end its operations in flight.
-    const admit = () => (this.isSuspended && !this.isStopped ? this.rejectCall() : this.admission.admit());
+    const admit = () => (this.isSuspended && !this.isStopped ? this.rejectCall() : this.admit());
     const gate = shareGate(root, { budget, group: () => this.device }, { name, lease, changes, admit });
     return { ...gate, nodeDirectory: () => this.probe.nodeDirectory };
   }
@@ -196,6 +196,12 @@ export class ShareMonitor implements GroupMember, Probed {
       found.push(shareCondition("STORAGE_NOT_SHARED", share, text));
     }
     return probe.openRoot === null ? found : [...found, probe.openRoot];
+  }
+
+  /** No call gets ahead of the tree's mark: a later start without the setting would open a tree that has none. */
+  private admit(): Promise<void> | null {
+    const mark = () => this.probe.mark();
+    return this.admission.admit()?.then(async () => void (await mark())) ?? mark();
   }
 
   /** Clients repeat the call until their timeout, and keep their session for the other shares. */

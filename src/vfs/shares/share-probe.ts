@@ -38,6 +38,9 @@ export class ShareProbe {
   private others: OthersWatch | null = null;
   /** The place for which `updateTree` is done. */
   private updated = "";
+  /** The same for `markTree`. */
+  private marked = "";
+  private marking: Promise<void> | null = null;
 
   constructor(
     private readonly env: ShareMonitorEnv,
@@ -114,8 +117,22 @@ export class ShareProbe {
     const { vfs } = this.probed;
     const root = kind && (await vfs.stat("", { bare: true }));
     this.openRoot = kind && root ? await checkRoot(share, path, kind, root.mode) : null;
+    // A failure to mark the tree fails the calls of clients. It says nothing against the directory.
+    if (!isStopped()) await this.mark()?.catch(() => {});
     if (this.updated !== this.check.place && (await this.env.updateTree?.(vfs, isStopped)))
       this.updated = this.check.place;
+  }
+
+  /** Null if the tree has its mark, or none is due yet. */
+  mark(): Promise<void> | null {
+    const { place } = this.check;
+    if (place === "" || place === this.marked) return null;
+    this.marking ??=
+      this.env
+        .markTree?.()
+        ?.then(() => void (this.marked = place))
+        .finally(() => (this.marking = null)) ?? null;
+    return this.marking;
   }
 
   /** Watches in the background how soon the other nodes' changes become visible. */

@@ -59,6 +59,15 @@ describe("a tree that knows how it is protected", () => {
     }
   });
 
+  it("has its mark when the first file is served", async () => {
+    const homes = Array.from({ length: 20 }, (_, i) => `home${i}`);
+    await node.start(homes.map((name) => ({ name, path: node.mkdir(name), modes: true })));
+    for (const name of homes.reverse()) {
+      await served(name);
+      assert.equal(await marks(node.mkdir(name)), "modes");
+    }
+  });
+
   it("keeps a persistent handle and its lock while it is withheld", async () => {
     const path = node.mkdir("home");
     await node.start([
