@@ -12,6 +12,11 @@ export function idInSnapshot(fileId: string, token: string): string {
   return fileId.replace("-", `@${token.replace(/\D/g, "")}-`);
 }
 
+/** The id that a file of a snapshot has on the storage. */
+export function withoutSnapshot(fileId: string): string {
+  return fileId.replace(/@\d*/, "");
+}
+
 export function isSnapshotId(fileId: string): boolean {
   return fileId.includes("@");
 }

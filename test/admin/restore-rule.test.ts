@@ -69,7 +69,7 @@ describe(`the rule of restores (SEED=${seed})`, () => {
         "f",
         withAcl(old, type),
         ancestors,
-        replaces ? [withAcl(existing, type)] : [],
+        replaces ? { replaced: withAcl(existing, type) } : {},
       );
       const result = given?.descriptor ?? assert.fail();
       const inherits = old.control === Control.AUTO_INHERITED && now.dacl !== null;
@@ -102,7 +102,10 @@ describe(`the rule of restores (SEED=${seed})`, () => {
       );
       const rule = new RestoreRule("acls", false);
       const ancestors = { old: [withAcl(parent)], present: [withAcl(parent)] };
-      assert.deepEqual(rule.permissionsOf("f", old, ancestors, random.chance(0.5) ? [old] : []), old);
+      assert.deepEqual(
+        rule.permissionsOf("f", old, ancestors, random.chance(0.5) ? { replaced: old } : {}),
+        old,
+      );
       assert.deepEqual(rule.notices, []);
     }
   });
@@ -118,10 +121,10 @@ describe(`the rule of restores (SEED=${seed})`, () => {
     const old = withAcl(inherit(before, before, true));
     const ancestors = { old: [withAcl(before)], present: [withAcl(now)] };
     const [rule, forced] = [new RestoreRule("acls", false), new RestoreRule("acls", true)];
-    assert.deepEqual(rule.permissionsOf("q1", old, ancestors, [])?.descriptor?.dacl, [
+    assert.deepEqual(rule.permissionsOf("q1", old, ancestors, {})?.descriptor?.dacl, [
       { allow: true, flags: INHERITABLE | AceFlag.INHERITED, mask: access.all, sid: "anna" },
     ]);
-    assert.equal(forced.permissionsOf("q1", old, ancestors, []), old);
+    assert.equal(forced.permissionsOf("q1", old, ancestors, {}), old);
     assert.deepEqual(
       [...rule.notices, ...forced.notices].map(({ kind, accounts }) => `${kind} ${accounts.join()}`),
       ["withheld carl", "narrowed ben", "widened ben"],
@@ -135,7 +138,8 @@ describe(`the rule of restores (SEED=${seed})`, () => {
       const rule = new RestoreRule("modes", false);
       const file = (labels: Labels) => withModes(labels, "f", "other");
       const { labels } =
-        rule.permissionsOf("f", file(old), { old: [], present: [] }, [file(present)]) ?? assert.fail();
+        rule.permissionsOf("f", file(old), { old: [], present: [] }, { replaced: file(present) }) ??
+        assert.fail();
       const context = JSON.stringify({ old, present, labels });
       assert.ok(labels.uid === 0 || (labels.uid === old.uid && labels.uid === present.uid), context);
       assert.equal(rule.notices.length, labels === old ? 0 : 1, context);

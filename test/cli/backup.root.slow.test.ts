@@ -143,7 +143,7 @@ for (const protection of ["modes", "acls"] as const)
 for (const protection of ["modes", "acls"] as const)
   describe(`a restore after random changes of ${protection} (SEED=${seed})`, function () {
     this.timeout(240_000);
-    const WAYS = ["command", "console", "import", "forced"] as const;
+    const WAYS = ["command", "console", "import", "renamed", "forced"] as const;
     const SNAPSHOT = "2026-01-31-23-00-00";
     let node: OneNode;
     let context: CliContext;
@@ -163,7 +163,8 @@ for (const protection of ["modes", "acls"] as const)
       const after = await survey(stored(share), protection);
       const restored = Object.keys(after).filter((path) => inodes.get(path) !== inodeOf(path));
       // Another seed may give the top directory to another user, and then the import has to reject every path.
-      if (seed === 1 || share !== "import") assert.notEqual(restored.length, 0, "nothing was restored");
+      if (seed === 1 || !["import", "renamed"].includes(share))
+        assert.notEqual(restored.length, 0, "nothing was restored");
       return restored.flatMap((path) => {
         const [then, now] = [grantsIn(old[path]), grantsIn(present[path])];
         // The right to delete also comes from the directory, which a restore leaves as it is. With ACLs it reaches the streams of
@@ -238,6 +239,25 @@ for (const protection of ["modes", "acls"] as const)
         }
       };
       assert.deepEqual(await gainsBy("import", restoreAll), []);
+    });
+
+    it("by the import gives a file that was renamed no more than it allows now", async () => {
+      const from = stored("snapshots/renamed", SNAPSHOT);
+      const into = stored("renamed");
+      const moved = Object.keys(old).filter((path) => {
+        const stats = path.endsWith(".file") && lstatSync(join(into, path), { throwIfNoEntry: false });
+        return stats && stats.size > 0 && old[path] !== present[path];
+      });
+      const restoreAll = async () => {
+        for (const path of moved) {
+          renameSync(join(into, path), join(into, `${path}.new`));
+          await importBackup(context, path, { from, into, apply: true }).catch((error: Error) => {
+            assert.match(error.message, /lets more users in/);
+            renameSync(join(into, `${path}.new`), join(into, path));
+          });
+        }
+      };
+      assert.deepEqual(await gainsBy("renamed", restoreAll), []);
     });
 
     // Otherwise the changes would prove nothing. Another seed may happen to take no access away.

@@ -330,6 +330,48 @@ describe("an operator's commands for files", function () {
     assert.equal(await shown("home:/m/plan"), "2001:3000 644");
   });
 
+  it("put nothing into a directory of another name that is more open than the original", async () => {
+    write("home/o/plans/pay");
+    await chmod(chief, "755", "home:/o", true);
+    await tree.session.mkdir("office:/o");
+    await acl(chief, "office:/o", { inherit: "off", allow: ["anna=modify", "cert:chief=full"] });
+    for (const each of ["plans", "plans/sub", "plans.old", "plans.old/sub"])
+      await tree.session.mkdir(`office:/o/${each}`);
+    for (const each of ["pay", "sub/pay"]) await tree.session.writeFile(`office:/o/plans/${each}`, each);
+    for (const share of ["home", "office"]) await snapshot(share);
+
+    await chmod(chief, "700", "home:/o/plans", false);
+    mkdirSync(stored("home/o/plans.old"), 0o755);
+    assert.equal(await restoreFile(chief, "home:/o/plans", { as: "plans.old" }), 3);
+    assert.deepEqual(readdirSync(stored("home/o/plans.old")), []);
+
+    await acl(chief, "office:/o/plans", { inherit: "off", remove: ["anna"] });
+    for (const each of ["pay", "sub"]) rmSync(stored(`office/o/plans/${each}`), { recursive: true });
+    assert.equal(await restoreFile(chief, "office:/o/plans", { as: "plans.old" }), 0);
+    for (const each of ["pay", "sub/pay"])
+      assert.equal((await node.dav("GET", `/office/o/plans.old/${each}`)).status, 403);
+  });
+
+  it("count a file that has another name by now as present, anywhere in its share", async () => {
+    write(
+      ...["renamed", "moved", "linked", "deleted"].map((name) => `home/n/plans/${name}`),
+      "home/n/safe/x",
+    );
+    linkSync(stored("home/n/plans/linked"), stored("home/n/link"));
+    await chown(chief, "anna:staff", "home:/n", true);
+    await chmod(chief, "755", "home:/n", true);
+    await snapshot("home");
+    for (const each of ["plans/renamed", "link", "safe"]) await chmod(chief, "700", `home:/n/${each}`, false);
+    renameSync(stored("home/n/plans/renamed"), stored("home/n/plans/renamed-2026"));
+    renameSync(stored("home/n/plans/moved"), stored("home/n/safe/moved"));
+    for (const each of ["linked", "deleted"]) rmSync(stored(`home/n/plans/${each}`));
+    await restoreFile(chief, "home:/n/plans", {});
+    assert.match(said.at(-1) ?? "", /narrowed for group staff, others/);
+    for (const each of ["renamed", "moved", "linked"])
+      assert.equal(await shown(`home:/n/plans/${each}`), "2001:3000 700", each);
+    assert.equal(await shown("home:/n/plans/deleted"), "2001:3000 755");
+  });
+
   it("restore a small file by one change, beside any name, from a snapshot by the storage's name", async () => {
     const names = Array.from({ length: 40 }, (_, i) => `f${i + 10}`);
     write(...names.map((name) => `plain/n/${name}`));

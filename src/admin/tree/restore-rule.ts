@@ -27,6 +27,23 @@ export interface Ancestors {
   readonly old: readonly Directory[];
   /** Of the place that it is restored to. */
   readonly present: readonly Directory[];
+  /** Of its old path in the present tree, if it is restored elsewhere. `impliedNow` stands for one that has gone. */
+  readonly originals?: readonly Directory[] | undefined;
+}
+
+/** A file of the old tree under a name that it has now. */
+export interface Survivor {
+  readonly permissions: Permissions;
+  readonly above: readonly Directory[];
+}
+
+/** What the present tree has of a file that is restored. */
+export interface Existing {
+  /** The file that it replaces. */
+  readonly replaced?: Permissions | undefined;
+  /** The file that has its old name, if it gets another. */
+  readonly original?: Permissions | undefined;
+  readonly renamed?: readonly Survivor[] | undefined;
 }
 
 /** What the rule has to say about one or more files. */
@@ -67,9 +84,9 @@ export class RestoreRule {
    * a file is often private only by a directory above it, and a user may have put another in the place of that. With ACLs, a file's
    * own decides.
    */
-  obstacle(file: string, { old, present }: Ancestors): string | null {
+  obstacle(file: string, { old, present, originals = [] }: Ancestors): string | null {
     if (this.protection !== "modes") return null;
-    for (const { path, labels } of old) {
+    for (const { path, labels } of [...old, ...originals]) {
       const now = present.find((each) => each.path === path);
       const isTakenOver = now && path !== "" && ![labels.uid, 0].includes(now.labels.uid);
       if (!isTakenOver && present.some((each) => newcomers(each.labels, labels).length === 0)) continue;
@@ -81,38 +98,46 @@ export class RestoreRule {
     return null;
   }
 
-  /**
-   * What `file` gets in place of its `old` permissions; null if it cannot be restored. `existing` are the file that it replaces, and
-   * the one that has its old name.
-   */
+  /** What a directory that has gone from its old place would have there today. `ancestors` are those above it. */
+  impliedNow(old: Directory, { old: before, originals }: Ancestors): Directory {
+    if (old.descriptor === null || originals === undefined) return old;
+    return { ...old, descriptor: inheritedNow(old.descriptor, lastAcl(before), lastAcl(originals), true) };
+  }
+
+  /** What `file` gets in place of its `old` permissions; null if it cannot be restored. */
   permissionsOf(
     file: string,
     old: Permissions,
     ancestors: Ancestors,
-    existing: readonly Permissions[],
+    { replaced, original, renamed = [] }: Existing,
   ): Permissions | null {
     const { descriptor, type } = old;
     const isDirectory = type === "directory";
-    const limits = existing.filter((each) => (each.type === "directory") === isDirectory);
+    const ofItsKind = (each?: Permissions) =>
+      each && (each.type === "directory") === isDirectory ? [each] : [];
+    const named = [...ofItsKind(replaced), ...ofItsKind(original)];
     let gainers: readonly string[] = [];
     let narrowed = old;
     if (this.protection === "modes")
-      for (const { labels } of limits) {
+      for (const { labels } of [...named, ...renamed.map((each) => reachable(each, ancestors.present))]) {
         gainers = [...gainers, ...gainersByModes(narrowed.labels, labels)];
         narrowed = { ...old, labels: withinModes(narrowed.labels, labels) };
       }
     else if (descriptor !== null) {
-      const [before, now] = [ancestors.old, ancestors.present].map(
-        (directories) => directories.at(-1)?.descriptor ?? OPEN_TO_ALL,
-      ) as [Descriptor, Descriptor];
-      const present = limits.flatMap((each) => each.descriptor ?? []);
-      const inherits = present.length === 0;
+      const [before, now] = [lastAcl(ancestors.old), lastAcl(ancestors.present)];
+      const inheritedIn = (directory: Descriptor) => inheritedNow(descriptor, before, directory, isDirectory);
+      const limits = named.flatMap((each) => each.descriptor ?? []);
+      const inherits = limits.length === 0;
+      if (inherits) limits.push(inheritedIn(now));
+      if (ancestors.originals && ofItsKind(original).length === 0)
+        limits.push(inheritedIn(lastAcl(ancestors.originals)));
+      limits.push(...renamed.flatMap(({ permissions }) => permissions.descriptor ?? []));
       let result = descriptor;
-      for (const limit of inherits ? [inheritedNow(descriptor, before, now, isDirectory)] : present) {
+      for (const limit of limits) {
         const within = withinAcl(result, limit, isDirectory);
         result = within.descriptor;
         gainers = [...gainers, ...within.gainers];
-        if (!this.force && inherits && !isDeepStrictEqual(before.dacl, now.dacl))
+        if (!this.force && inherits && limit === limits[0] && !isDeepStrictEqual(before.dacl, now.dacl))
           this.note("withheld", file, within.withheld);
       }
       narrowed = { ...old, descriptor: result };
@@ -160,6 +185,24 @@ function newcomers(labels: Labels, limit: Labels): string[] {
   if ((limit.mode & SEARCH) === SEARCH) return [];
   return gainersByModes({ ...labels, mode: labels.mode & SEARCH }, limit);
 }
+
+/** A file's modes, less the users whom a directory above it keeps out and none of `present` does. */
+function reachable({ permissions, above }: Survivor, present: readonly Directory[]): Permissions {
+  const closed = above.filter(({ labels }) =>
+    present.every((each) => newcomers(each.labels, labels).length > 0),
+  );
+  let { mode, uid } = permissions.labels;
+  const { gid } = permissions.labels;
+  for (const { labels } of closed) {
+    const admitsGroup = labels.gid === gid && (labels.mode & 0o010) !== 0;
+    mode &= admitsGroup ? ~0o007 : ~0o077;
+    if (labels.uid !== uid && !admitsGroup) uid = 0;
+  }
+  return { ...permissions, labels: { mode, uid, gid } };
+}
+
+const lastAcl = (directories: readonly Directory[]): Descriptor =>
+  directories.at(-1)?.descriptor ?? OPEN_TO_ALL;
 
 /** Of two owners neither may have the file, so it becomes root's. */
 function withinModes(old: Labels, limit: Labels): Labels {

@@ -4,9 +4,11 @@ import { isDeepStrictEqual } from "node:util";
 import { decodeDescriptor } from "../../acl/descriptor.js";
 import { parsePath } from "../../client/paths.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { withoutSnapshot } from "../../wire/file-ids.js";
 import { baseName, isInSnapshot, parentOf, SNAPSHOTS } from "../../wire/paths.js";
 import { quoted } from "../../wire/shell.js";
 import { copyEntry, isSpecial, timesOf } from "./copy.js";
+import { findRenamed, type Identity, type SearchedTree, traitsOf } from "./renamed.js";
 import {
   ADMITS_MORE,
   type Ancestors,
@@ -15,6 +17,7 @@ import {
   type Notice,
   type Permissions,
   RestoreRule,
+  type Survivor,
 } from "./restore-rule.js";
 import { fetchSmallFiles, putSmallFile, type SmallFile } from "./small-files.js";
 import {
@@ -92,6 +95,8 @@ export async function restore(
       `${nameOf({ share, path: obstacle })} ${ADMITS_MORE}`,
       "if that is intended, use holdfast files restore --force",
     );
+  const isKept = !source.info.directory && !options.replace && (await tree.findIn(directory, name)) !== null;
+  if (rule.protection !== null && !isKept) await walk.lookForRenamed(share, snapshot, path);
   await (path === "" ? walk.fill(level) : walk.restoreOne(level, source, name));
   if (source.info.directory || walk.counts.kept === 0)
     return { snapshot, ...walk.counts, notices: rule.notices };
@@ -150,6 +155,20 @@ interface Wanted {
   readonly small?: SmallFile | undefined;
 }
 
+/** The path in its share that an entry of a snapshot had. */
+const oldPathOf = ({ path }: Found) => path.split("/").slice(2).join("/");
+
+/** For `catch`: null for an entry that users have moved or removed, or that the nodes may not read. */
+const orOutOfReach = orNullFor(
+  ErrorCode.STALE_FILE_ID,
+  ErrorCode.OBJECT_NAME_NOT_FOUND,
+  ErrorCode.OBJECT_PATH_NOT_FOUND,
+  ErrorCode.OBJECT_NAME_INVALID,
+  ErrorCode.NOT_A_DIRECTORY,
+  ErrorCode.DELETE_PENDING,
+  ErrorCode.ACCESS_DENIED,
+);
+
 /** It is the same in each run, so that one removes what an earlier one has left. */
 const temporaryFor = (name: string) =>
   `.restoring-${createHash("sha256").update(name).digest("hex").slice(0, 16)}`;
@@ -162,6 +181,7 @@ class RestoreWalk {
   readonly counts: Pick<Restored, "restored" | "kept" | "skipped"> = { restored: 0, kept: 0, skipped: [] };
   /** By the id in the snapshot: the first copy of each file that has several names; null if it has failed. */
   private readonly copies = new Map<string, { copy: Promise<Found | null>; permissions: Permissions }>();
+  private renamed: ReadonlyMap<string, readonly Survivor[]> = new Map();
 
   constructor(
     private readonly tree: OperatorTree,
@@ -170,20 +190,66 @@ class RestoreWalk {
   ) {}
 
   async below(above: Level | null, source: Found, target: Found, original?: Found): Promise<Level> {
-    const path = source.path.split("/").slice(2).join("/");
+    const old = { ...(await this.permissionsOf(source)), path: oldPathOf(source) };
+    const isElsewhere = above !== null && target.path !== old.path;
+    const originalsAbove = above?.originals ?? above?.present ?? [];
+    const implied = () =>
+      this.rule.impliedNow(old, { old: above?.old ?? [], present: [], originals: originalsAbove });
     return {
       source,
       target,
       original,
-      old: [...(above?.old ?? []), { ...(await this.permissionsOf(source)), path }],
+      old: [...(above?.old ?? []), old],
       present: [...(above?.present ?? []), await this.presentDirectory(target)],
+      originals: isElsewhere
+        ? [...originalsAbove, original ? await this.presentDirectory(original) : implied()]
+        : undefined,
+    };
+  }
+
+  async lookForRenamed(share: string, snapshot: string, path: string): Promise<void> {
+    const old = this.searched(`${share}:/${SNAPSHOTS}/${snapshot}/`, oldPathOf);
+    this.renamed = await findRenamed(
+      old,
+      this.searched(`${share}:/`, (entry) => entry.path),
+      path,
+    );
+  }
+
+  private searched(
+    root: string,
+    pathOf: (entry: Found) => string,
+  ): SearchedTree<Identity & { found: Found }> {
+    const { tree } = this;
+    const identify = (found: Found) => {
+      const { directory, fileId, size, modifiedMs } = found.info;
+      const traits = traitsOf(!!directory, labelsOf(found).uid, Number(size ?? 0), Number(modifiedMs ?? 0));
+      return {
+        found,
+        path: pathOf(found),
+        directory: !!directory,
+        id: withoutSnapshot(fileId ?? ""),
+        traits,
+      };
+    };
+    return {
+      find: (path) => tree.find(root + path).then(identify, orOutOfReach),
+      async *list({ found }) {
+        tree.checkCancelled();
+        try {
+          for await (const entry of tree.list(found)) if (entry.path !== SNAPSHOTS) yield identify(entry);
+        } catch (error) {
+          orOutOfReach(error);
+        }
+      },
+      permissionsOf: ({ found }) => this.presentDirectory(found).catch(orOutOfReach),
     };
   }
 
   async restoreOne(level: Level, source: Found, name: string): Promise<void> {
     const own = baseName(source.path);
     const found = await this.tree.findAllIn(level.target, [name, temporaryFor(name), own]);
-    await this.visit(level, {
+    await this.visit(name === own ? level : { ...level, originals: level.present }, {
       source,
       name,
       present: found.get(name),
@@ -239,9 +305,13 @@ class RestoreWalk {
       return rule.obstacle(file, inside) === null ? this.fill(inside) : skip(`it ${ADMITS_MORE}`);
     }
     if (present && !this.replaces) return void (counts.kept += 1);
-    const existing = [present, wanted.original].flatMap((each) => (each ? this.permissionsOf(each) : []));
-    const [old, ...limits] = await Promise.all([this.permissionsOf(source, small?.descriptor), ...existing]);
-    const permissions = rule.permissionsOf(file, old, level, limits);
+    const [old, replaced, namesake] = await Promise.all([
+      this.permissionsOf(source, small?.descriptor),
+      present && this.permissionsOf(present),
+      wanted.original && this.permissionsOf(wanted.original),
+    ]);
+    const renamed = this.renamed.get(oldPathOf(source));
+    const permissions = rule.permissionsOf(file, old, level, { replaced, original: namesake, renamed });
     if (permissions === null) return skip(LENDS_OTHER_RIGHTS);
     if (source.info.directory) {
       const made = await copyEntry(tree, source, level.target, name, permissions);

@@ -2,6 +2,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { inherit, OPEN_TO_ALL } from "../../acl/inheritance.js";
 import { decodeOrDeny, encodeNtacl } from "../../acl/ntacl.js";
+import { findRenamed, type Identity, type SearchedTree, traitsOf } from "../../admin/tree/renamed.js";
 import {
   ADMITS_MORE,
   type Ancestors,
@@ -11,6 +12,7 @@ import {
   type Permissions,
   type Protection,
   RestoreRule,
+  type Survivor,
 } from "../../admin/tree/restore-rule.js";
 import type { Vfs, VfsStat } from "../../vfs/api.js";
 import { readDescriptor } from "../../vfs/directory.js";
@@ -38,6 +40,7 @@ export async function applyRule(restoring: Restoring, staged?: string): Promise<
   const rule = new RestoreRule(protection, restoring.force);
   /** By id: what a file with several names has got so far. */
   const linked = new Map<string, Permissions>();
+  let renamed: ReadonlyMap<string, readonly Survivor[]> = new Map();
 
   const read = async (vfs: Vfs, path: string, stat: VfsStat, above: readonly Directory[]) => {
     const { mode = 0, uid = 0, gid = 0, symlink = false } = stat.posix ?? {};
@@ -61,16 +64,41 @@ export async function applyRule(restoring: Restoring, staged?: string): Promise<
     return found;
   };
 
-  /** `originals`: the directories above what has the entry's old path now; null if nothing can have it. */
-  const visit = async (below: string, ancestors: Ancestors, originals: readonly Directory[] | null) => {
+  const searched = (vfs: Vfs): SearchedTree<Identity & { stat: VfsStat }> => {
+    const find = async (path: string) => {
+      const stat = await vfs.stat(path, POSIX).catch(orAbsent);
+      if (stat === null) return null;
+      const traits = traitsOf(stat.directory, stat.posix?.uid ?? 0, stat.size, stat.modifiedMs);
+      return { stat, path, directory: stat.directory, id: stat.fileId, traits };
+    };
+    return {
+      find,
+      async *list({ path }) {
+        try {
+          for await (const names of vfs.names(path, POSIX))
+            for (const name of names) {
+              const entry = await find(path === "" ? name : `${path}/${name}`);
+              if (entry !== null) yield entry;
+            }
+        } catch (error) {
+          orAbsent(error);
+        }
+      },
+      permissionsOf: ({ path, stat }, above) =>
+        read(vfs, path, stat, above).then(({ permissions }) => permissions, orAbsent),
+    };
+  };
+
+  /** `hasOriginal`: the directories above the entry's old path all exist, and it is restored elsewhere. */
+  const visit = async (below: string, ancestors: Ancestors, hasOriginal: boolean) => {
     const path = from + below;
     const stat = await backup.stat(path, POSIX);
     if (stat === null) return;
     const { permissions: old, isImplied } = await read(backup, path, stat, ancestors.old);
-    const now = originals && (await share.stat(path, POSIX).catch(orAbsent));
-    const existing = now ? [(await read(share, path, now, originals)).permissions] : [];
+    const now = hasOriginal ? await share.stat(path, POSIX).catch(orAbsent) : null;
+    const original = now ? (await read(share, path, now, ancestors.originals ?? [])).permissions : undefined;
     const before = linked.get(stat.fileId) ?? old;
-    const given = rule.permissionsOf(to + below, before, ancestors, existing);
+    const given = rule.permissionsOf(to + below, before, ancestors, { original, renamed: renamed.get(path) });
     if (given === null) throw rejected(`${to + below}: ${LENDS_OTHER_RIGHTS}`);
     const { labels, descriptor } = given;
     // A file without a descriptor follows its new directory.
@@ -82,31 +110,34 @@ export async function applyRule(restoring: Restoring, staged?: string): Promise<
     if (staged !== undefined && Object.keys(change).length > 0)
       await share.setAttributes(staged + below, change);
     if (!stat.directory && stat.linkCount > 1) linked.set(stat.fileId, { ...given });
-    if (!stat.directory || (protection !== "acls" && !now?.directory)) return;
+    if (!stat.directory || (protection !== "acls" && !now?.directory && renamed.size === 0)) return;
     const inside = {
       old: [...ancestors.old, old],
       present: [...ancestors.present, { ...given, path: to + below }],
+      originals: ancestors.originals && [
+        ...ancestors.originals,
+        original?.type === "directory" ? original : rule.impliedNow(old, ancestors),
+      ],
     };
     for await (const names of backup.names(path, POSIX))
-      for (const name of names)
-        await visit(
-          `${below}/${name}`,
-          inside,
-          originals && now?.directory ? [...originals, ...existing] : null,
-        );
+      for (const name of names) await visit(`${below}/${name}`, inside, !!now?.directory);
   };
 
   const old = await directoriesAbove(backup, from);
   const present = await directoriesAbove(share, to);
-  const originals = from === to ? null : await directoriesAbove(share, from);
-  const obstacle = rule.obstacle(to, { old: [...old, ...(originals ?? [])], present });
+  const originals = from === to ? undefined : await directoriesAbove(share, from);
+  const hasOriginal = originals?.length === old.length;
+  for (const gone of old.slice(originals?.length ?? old.length))
+    originals?.push(rule.impliedNow(gone, { old: old.slice(0, originals.length), present, originals }));
+  const obstacle = rule.obstacle(to, { old, present, originals });
   if (obstacle !== null)
     throw rejected(
       present.some(({ path }) => path === obstacle)
         ? `the directory /${obstacle} ${ADMITS_MORE}`
         : `the directory of ${to} lets more users in than /${obstacle}`,
     );
-  await visit("", { old, present }, originals?.length === old.length ? originals : null);
+  if (protection !== null) renamed = await findRenamed(searched(backup), searched(share), from);
+  await visit("", { old, present, originals }, hasOriginal);
   return rule.notices;
 }
 
