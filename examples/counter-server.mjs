@@ -42,11 +42,8 @@ await keys.register();
 process.once("SIGTERM", () => void keys.leave().finally(() => process.exit(0)));
 createServer((request, response) => {
   const send = (status, body) => response.writeHead(status).end(`${JSON.stringify(body)}\n`);
-  add(new URLSearchParams(request.url.split("?")[1])).then(
-    (result) => send(200, result),
-    (error) =>
-      error instanceof RequestFailed
-        ? send(400, { error: error.message })
-        : send(503, { code: error.codeName ?? error.code, owner: error.extras?.owner?.grpcAddress }),
-  );
+  const bodyOf = (error) => ({ code: error.codeName ?? error.code ?? error.message, owner: error.extras?.owner?.grpcAddress });
+  add(new URLSearchParams(request.url.split("?")[1]))
+    .then((result) => send(200, result))
+    .catch((error) => send(error instanceof RequestFailed ? 400 : 503, bodyOf(error)));
 }).listen(Number(port), "127.0.0.1", () => console.log(`${server} is ready`));
