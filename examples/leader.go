@@ -17,7 +17,7 @@ func main() {
 		// It works for a third of the time that it may count on, and ends with an error once a renewal fails.
 		sent := time.Now()
 		call, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-		valid := time.Duration(must(locks.Renew(call, &pb.RenewRequest{Name: "leader", Holder: holder})).ValidMs) * time.Millisecond
+		valid := time.Duration(must(locks.Renew(call, &pb.RenewRequest{Name: "leader", Holder: holder, Token: token})).ValidMs) * time.Millisecond
 		cancel()
 		for ; time.Since(sent) < valid/3; time.Sleep(50 * time.Millisecond) {
 			fmt.Println(os.Args[1], token)

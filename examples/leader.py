@@ -13,7 +13,7 @@ token = locks.Acquire(pb.AcquireRequest(**mine, timeout_ms=3000)).token
 while True:
     # It works for a third of the time that it may count on, and ends with an error once a renewal fails.
     sent = time.monotonic()
-    valid_s = locks.Renew(pb.RenewRequest(**mine), timeout=5).valid_ms / 1000
+    valid_s = locks.Renew(pb.RenewRequest(**mine, token=token), timeout=5).valid_ms / 1000
     while time.monotonic() < sent + valid_s / 3:
         print(sys.argv[1], token, flush=True)
         time.sleep(0.05)

@@ -62,7 +62,6 @@ export const RPCS: Readonly<Record<string, Rows>> = {
     Remove: "client",
     MakeDirectory: "client",
   },
-  // Then as the calls of FileService that each stands for.
   "holdfast.v1.Locks": { Acquire: "client", Renew: "client", Release: "client" },
   "holdfast.v1.Admin": {
     GetStatus: "client",
@@ -173,6 +172,12 @@ export const COMMANDS: Rows = {
   endOperation: "nobody",
   noteFailover: "nobody",
   setUser: "nobody",
+  acquireLock: "nobody",
+  releaseLock: "nobody",
+  leaveLockQueue: "nobody",
+  expireLockClaim: "nobody",
+  forgetLockHolders: "nobody",
+  moveLockSessions: "nobody",
 };
 
 export const QUERIES: Rows<BodyOf<v1.StateQuery>> = {
@@ -242,6 +247,9 @@ export const FILE_REQUESTS: Rows<BodyOf<v1.FileRequest>> = {
   lookup: "client",
   pauseReport: "client",
   closeSession: "client",
+  acquireNamedLock: "client",
+  releaseNamedLock: "client",
+  renewNamedLocks: "client",
 };
 
 /** What a call on an open handle needs, besides its row in FILE_REQUESTS. */

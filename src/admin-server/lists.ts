@@ -97,11 +97,11 @@ export async function listHandles(
 ): Promise<v1.IListHandlesReply> {
   const wanted = (handle: HandleRecord) =>
     (request.includeClosed === true || handle.state !== CLOSED) && view.has(handle);
-  const page = await handlePage(state, request, wanted, pause);
+  const page = await handlesAndClaims(state, request, wanted, pause);
   await pause();
   return {
     handles: page.items.map(view.handle),
-    sessions: sessionsOf(state, page.items).map(view.session),
+    sessions: page.sessions.map(view.session),
     leases: leasesOf(state, page.items).map(view.lease),
     nextPageToken: page.next,
   };
@@ -116,18 +116,56 @@ export async function listLocks(
 ): Promise<v1.IListLocksReply> {
   const wanted = (handle: HandleRecord) =>
     handle.state !== CLOSED && handle.locks.length > 0 && view.has(handle);
-  const page = await handlePage(state, request, wanted, pause);
+  const page = await handlesAndClaims(state, request, wanted, pause);
   return {
     handles: page.items.map(view.handle),
-    sessions: sessionsOf(state, page.items).map(view.session),
+    sessions: page.sessions.map(view.session),
     nextPageToken: page.next,
   };
 }
 
-/** The sessions of these handles, each once. */
-function sessionsOf(state: StateView, handles: readonly HandleRecord[]): SessionRecord[] {
-  const ids = new Set(handles.map((handle) => handle.sessionId));
-  return [...ids].flatMap((id) => state.session(id) ?? []);
+/** A page token among the claims is this, and the number of the last one. */
+const AMONG_CLAIMS = "locks.";
+
+/** The handles, and after them the claims to named locks, with the sessions of both. */
+async function handlesAndClaims(
+  state: StateView,
+  request: v1.IListRecordsRequest,
+  wanted: (handle: HandleRecord) => boolean,
+  pause: Pause,
+): Promise<Page<HandleRecord> & { sessions: SessionRecord[] }> {
+  const token = request.pageToken ?? "";
+  const isAmongClaims = token.startsWith(AMONG_CLAIMS);
+  const { items, next } = isAmongClaims
+    ? { items: [], next: "" }
+    : await handlePage(state, request, wanted, pause);
+  const sessions = new Map<number, SessionRecord>();
+  for (const session of items.flatMap(({ sessionId }) => state.session(sessionId) ?? []))
+    sessions.set(session.id, session);
+  const page = (nextToken: string) => ({ items, next: nextToken, sessions: [...sessions.values()] });
+  if (next !== "") return page(next);
+  let last = isAmongClaims ? Number(token.slice(AMONG_CLAIMS.length)) : 0;
+  let scanned = 0;
+  for (const claim of state.lockClaims()) {
+    if (++scanned % SLICE === 0) await pause();
+    if (claim.number <= last || claim.away) continue;
+    const { handle, session } = state.claimAsHandle(claim);
+    if (!wanted(handle) || !matches(handle, request) || !isOfSession(session, request)) continue;
+    if (items.length === pageSize(request)) return page(`${AMONG_CLAIMS}${last}`);
+    items.push(handle);
+    sessions.set(session.id, session);
+    last = claim.number;
+  }
+  const share = request.filterShare || /^([^:/]+):\//.exec(request.filterPath ?? "")?.[1];
+  if (items.length === 0 && share) requireShare(state, share);
+  return page("");
+}
+
+function isOfSession(
+  { id, owner }: SessionRecord,
+  { filterSession, filterNode }: v1.IListRecordsRequest,
+): boolean {
+  return filterSession ? id === filterSession : !filterNode || owner === filterNode;
 }
 
 /** A session's handles are unordered, so each id is examined. Records are built only for those that may be on the page. */
@@ -165,8 +203,6 @@ async function handlePage(
     const at = remaining === 0 ? "" : `.${Buffer.from(items.at(-1)?.id ?? []).toString("hex")}`;
     return { items, next: `${id}${at}` };
   }
-  const share = request.filterShare || /^([^:/]+):\//.exec(request.filterPath ?? "")?.[1];
-  if (items.length === 0 && share) requireShare(state, share);
   return { items, next: "" };
 }
 

@@ -3,9 +3,12 @@ import type { SessionRecord, StateView } from "../state/index.js";
 import { decodeCommand } from "../wire/decoded.js";
 import { domainClientOf } from "../wire/domain-client.js";
 import { v1 } from "../wire/index.js";
+import { LOCKED_BYTE } from "../wire/named-locks.js";
 import { rewordEvent } from "../wire/reword.js";
 
 const HOLDERS_SHOWN = 8;
+/** The list has no pages. */
+const LOCK_WAITS_SHOWN = 2_000;
 
 /**
  * Blocked clients and the holders that block them: calls blocked in the log, and opens that this node rejected and that are
@@ -42,7 +45,34 @@ export function listWaits(
     holders: holders(state, share, path, sessionId),
   }));
   // A rejected client without holders has merely not retried yet.
-  return { waits: [...parked, ...asking.filter((wait) => wait.holders.length > 0)] };
+  return { waits: [...parked, ...lockWaits(state), ...asking.filter((wait) => wait.holders.length > 0)] };
+}
+
+/** The waiters for named locks, in the order of their turns. */
+function lockWaits(state: StateView): v1.IWait[] {
+  const waits: v1.IWait[] = [];
+  for (const claim of state.lockClaims()) {
+    if (claim.token !== 0 || claim.away) continue;
+    const { handle, session } = state.claimAsHandle(claim);
+    const { share, path } = handle;
+    const held: v1.IWaitHolder[] = [];
+    for (const holder of state.lockHolders(claim)) {
+      const its = state.claimAsHandle(holder).session;
+      if (held.push({ handleId: holder.id, sessionId: its.id, who: nameOf(its) }) === HOLDERS_SHOWN) break;
+    }
+    const wait = {
+      sessionId: session.id,
+      who: nameOf(session),
+      clientName: session.clientName,
+      lock: { ...LOCKED_BYTE, exclusive: !claim.shared },
+      share,
+      path,
+      why: `a lock on ${share}:${path}`,
+      holders: held,
+    };
+    if (waits.push(wait) === LOCK_WAITS_SHOWN) break;
+  }
+  return waits;
 }
 
 function waiter(state: StateView, sessionId: number): { sessionId: number; who: string } {

@@ -33,7 +33,7 @@ export class SessionEngine implements ConnectionOwner, HandleHome {
   readonly connection: Connection;
   readonly handles = new Set<HandleState>();
   readonly settings: ClientSettings;
-  readonly #network: ClientNetwork;
+  readonly network: ClientNetwork;
   readonly runtime: Runtime;
   readonly lockLeases: LockLeases;
   /** The session that handles of this one left to move alone; null for one that a program opened. */
@@ -47,7 +47,7 @@ export class SessionEngine implements ConnectionOwner, HandleHome {
   #takeUps = 0;
 
   constructor(network: ClientNetwork, runtime: Runtime, settings: ClientSettings, origin?: SessionOrigin) {
-    this.#network = network;
+    this.network = network;
     this.runtime = runtime;
     this.lockLeases = new LockLeases(runtime, () => this.connection.pingNow());
     this.settings = settings;
@@ -231,7 +231,7 @@ export class SessionEngine implements ConnectionOwner, HandleHome {
     const known = this.settings.nodes;
     const nodes = address === "" ? known : [address, ...known.filter((node) => node !== address)];
     const info = { ...this.info, sessionId, owner: owner ?? null };
-    const derived = new SessionEngine(this.#network, this.runtime, this.settings, {
+    const derived = new SessionEngine(this.network, this.runtime, this.settings, {
       parent: this,
       info,
       nodes,

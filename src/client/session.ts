@@ -309,13 +309,19 @@ export class Session {
 
   /** Ends the session: its handles close, its locks go. Never rejects; without a cluster it is left to its timeout. */
   async close(options: { readonly deadlineMs?: number } = {}): Promise<void> {
+    const { clock } = this.#runtime;
+    const deadlineMs = options.deadlineMs ?? 5_000;
+    const untilMs = clock.monotonicMs() + deadlineMs;
     this.#locks.end();
-    await this.#engine.close(options.deadlineMs ?? 5_000);
+    // The writes in flight end before the next holder of a lock begins.
+    await this.#engine.close(deadlineMs);
+    await this.#locks.releaseAll(Math.max(untilMs - clock.monotonicMs(), deadlineMs / 10));
     this.#onEnd();
   }
 
   /** Walks away without a word, as a crash would: the cluster keeps session and handles until their timeout. */
   abandon(): void {
+    this.#locks.stop();
     this.#locks.end();
     this.#engine.stop();
     this.#onEnd();

@@ -20,6 +20,7 @@ import { keyConditions, keyVersionProblem } from "./key-checks.js";
 import { keyPage } from "./key-pages.js";
 import { LaggingNodes } from "./lagging-nodes.js";
 import { LeasePromises, type Revocation } from "./lease-promises.js";
+import { NamedLockService } from "./named-locks/service.js";
 import { isFailoverPaused } from "./pause.js";
 import { respondToQuery } from "./state-queries.js";
 import { type Watch, WatchHub, type WatchSink } from "./watch-hub.js";
@@ -53,6 +54,7 @@ export class Coordinator {
   readonly promises: LeasePromises;
   readonly detector: FailureDetector;
   readonly fencing: Fencing;
+  readonly locks: NamedLockService;
   /** True when none of these shares is known to answer on this host. Set by the file node beside it. */
   stalledToo: (shares: readonly string[]) => boolean = () => false;
   private readonly departures: Departures;
@@ -81,6 +83,7 @@ export class Coordinator {
     this.runtime = runtime;
     this.leaderlessMs = runtime.clock.monotonicMs();
     this.relay = new HeartbeatRelay(replica, runtime, config, (request) => this.heartbeat(request));
+    this.locks = new NamedLockService(replica, runtime, config.name);
     this.hub = new WatchHub(
       config,
       runtime.scheduler,
@@ -425,6 +428,7 @@ export class Coordinator {
   /** Ends timers and subscriptions; the replica is its owner's to stop. */
   stop(): void {
     this.ticker.stop();
+    this.locks.stop();
     for (const end of this.endings) end();
   }
 }

@@ -37,6 +37,8 @@ interface Suspect extends Revoked {
   processEnded: boolean;
   underWay: boolean;
   retryMs: number;
+  /** When to look again for sessions that need not wait for its fence. */
+  moveLockSessionsMs?: number;
   /** When this leader began to ask or fence it. */
   fencingMs: number | null;
   /** Why it can write no more, by the fence's word or its own; null: it may still. */
@@ -150,6 +152,7 @@ export class FailureDetector {
     const { fencing } = this.host;
     if (fencing !== undefined && suspect.confirmed === null && !suspect.processEnded) {
       suspect.fencingMs ??= now;
+      this.moveLockSessions(suspect, now);
       if (!fencing.isDue(suspect)) return;
     }
     if (suspect.underWay || now < suspect.retryMs) return;
@@ -158,6 +161,15 @@ export class FailureDetector {
       (error) => this.ended(suspect, error),
       (error: unknown) => this.ended(suspect, String(error)),
     );
+  }
+
+  private moveLockSessions(suspect: Suspect, nowMs: number): void {
+    if (nowMs < (suspect.moveLockSessionsMs ?? 0)) return;
+    suspect.moveLockSessionsMs = nowMs + NODE_DOWN_RETRY_MS;
+    const { node, incarnation } = suspect;
+    const sessionIds = this.host.state().lockSessionsOf(node).slice(0, limits.takeoverSessionsWanted);
+    if (sessionIds.length > 0)
+      void this.host.propose({ moveLockSessions: { node, incarnation, sessionIds } });
   }
 
   private ended(suspect: Suspect, error: string | null): void {

@@ -12,6 +12,7 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { addressNote } from "../wire/follows-address.js";
 import { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
+import { BUILT_IN_SHARE } from "../wire/named-locks.js";
 import { quoted } from "../wire/shell.js";
 
 /** Moves of the past from which the freeze of the next one is expected. */
@@ -159,7 +160,7 @@ function sideEffects(state: StateView, owner: string, items: readonly v1.IOperat
  * moved alone before, moves with that.
  */
 function movesApart(state: StateView, request: v1.ITransferRequest, blockers: string[]): HandleRecord | null {
-  if (!request.handleId?.length) return null;
+  if (!request.handleId?.length || state.lockClaim(request.handleId) !== undefined) return null;
   const handle = theHandle(state, request.handleId);
   const session = theSession(state, handle.sessionId);
   if (handle.state !== v1.HandleState.HANDLE_OPEN) blockers.push("the handle is not open");
@@ -207,22 +208,37 @@ export function checkSelection(state: StateView, request: v1.ITransferRequest): 
 function selected(state: StateView, request: v1.ITransferRequest): SessionRecord[] {
   checkSelection(state, request);
   if (request.sessionId) return [theSession(state, request.sessionId)];
-  if (request.handleId?.length) return [theSession(state, theHandle(state, request.handleId).sessionId)];
+  if (request.handleId?.length) return [sessionOfHandle(state, request.handleId)];
   if (request.node) return byId(state.sessionsOf(request.node)).filter(({ replacedBy }) => replacedBy === 0);
   return inShare(state, request.share ?? "");
+}
+
+/** The library takes its named locks at the node of its session, so a claim moves with that. */
+function sessionOfHandle(state: StateView, id: Uint8Array): SessionRecord {
+  const claim = state.lockClaim(id);
+  if (claim === undefined || state.session(claim.sessionId) !== undefined)
+    return theSession(state, (claim ?? theHandle(state, id)).sessionId);
+  throw new HoldfastError(
+    ErrorCode.INVALID_ARGUMENT,
+    "the holder of this named lock has no session, and may ask any node, so there is nothing to move",
+    { next: "to take the lock away from it: holdfast handles close" },
+  );
 }
 
 /** Throws UNKNOWN_SHARE for a share that no node has registered; while none has registered any, nothing can be told. */
 export function requireShare(state: StateView, share: string): void {
   const known = [...new Set([...state.nodes()].flatMap((node) => node.shares))].sort();
-  if (known.length === 0 || known.includes(share)) return;
+  if (known.length === 0 || known.includes(share) || share === BUILT_IN_SHARE) return;
   throw new HoldfastError(ErrorCode.UNKNOWN_SHARE, `no node serves a share ${JSON.stringify(share)}`, {
     next: `use one of: ${known.join(", ")}`,
   });
 }
 
 function inShare(state: StateView, share: string): SessionRecord[] {
-  const sessions = [...state.sessions()].filter(({ id }) => state.usesShare(id, share));
+  const lockers = new Set<number>();
+  for (const claim of state.lockClaims())
+    if ((claim.share || BUILT_IN_SHARE) === share) lockers.add(claim.sessionId);
+  const sessions = [...state.sessions()].filter(({ id }) => lockers.has(id) || state.usesShare(id, share));
   // A misspelt name would look like a share whose sessions are all in place.
   if (sessions.length === 0) requireShare(state, share);
   return byId(sessions);

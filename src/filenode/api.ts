@@ -5,6 +5,7 @@ import type { PathProperties } from "../vfs/metadata.js";
 import type { NameLog } from "../vfs/name-log.js";
 import type { Trail } from "../runtime/audit.js";
 import type { v1 } from "../wire/index.js";
+import type { LockService } from "../wire/named-locks.js";
 import type { ShareFeatures } from "../vfs/api.js";
 import type { Credentials } from "../modes/rules.js";
 
@@ -20,6 +21,8 @@ export interface FileNode {
   connect(peer: PeerInfo, notify: (response: v1.IFileResponse) => void): FileChannel;
   /** The live channel that a session is attached to here, if any: for unary RPCs. */
   channelOfSession(sessionId: number): FileChannel | undefined;
+  /** Channels serve named locks too; this is for callers that have no other requests. */
+  readonly locks: LockService;
   /** The shares that this node serves. */
   readonly shareNames: readonly string[];
   /** WebDAV's dead properties in a share. It authorizes nothing: use it for paths that a call of the client has just passed. */

@@ -5,6 +5,7 @@ import { sleep, within } from "../runtime/wait.js";
 import { ErrorCode, errorDetail, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
+import type { LockChannel } from "../wire/named-locks.js";
 import type { CallOrigin, Check, PeerInfo } from "./api.js";
 import { auditCall } from "./calls/audit.js";
 import { bindChannel, checkTakesSessions, lockShareFor, openSession, sessionInfo } from "./calls/attach.js";
@@ -49,6 +50,7 @@ export class Channel implements SessionChannel {
   /** What this node had applied before the client could send its next open. */
   private revision: number;
   private closed = false;
+  private namedLocks: LockChannel | null = null;
 
   constructor(
     private readonly core: NodeCore,
@@ -64,6 +66,8 @@ export class Channel implements SessionChannel {
   }
 
   call(request: v1.IFileRequest, from: CallOrigin = this.peer, trail?: Trail): Promise<v1.IFileResponse> {
+    if (request.acquireNamedLock ?? request.releaseNamedLock ?? request.renewNamedLocks)
+      return this.onNamedLocks(request);
     const { owned } = this;
     const handleId = owned && handleToTakeIn(owned, this, request);
     if (!owned || !handleId) return this.audited(request, from, trail);
@@ -72,6 +76,24 @@ export class Channel implements SessionChannel {
       () => this.audited(request, from, trail),
       (thrown: unknown) => ({ id: request.id ?? 0, error: this.detail(thrown) }),
     );
+  }
+
+  private async onNamedLocks(request: v1.IFileRequest): Promise<v1.IFileResponse> {
+    const id = request.id ?? 0;
+    const { acquireNamedLock, releaseNamedLock, renewNamedLocks } = request;
+    try {
+      if (this.closed) throw connectionGone();
+      const locks = (this.namedLocks ??= this.core.locks.connect(this.peer, (namedLock) =>
+        this.notify({ notice: { namedLock } }),
+      ));
+      if (acquireNamedLock) return { id, namedLocks: { statuses: [await locks.acquire(acquireNamedLock)] } };
+      if (renewNamedLocks)
+        return { id, namedLocks: { statuses: await locks.renew(renewNamedLocks.holders ?? []) } };
+      await locks.release(releaseNamedLock ?? {});
+      return { id, done: {} };
+    } catch (thrown) {
+      return { id, error: this.detail(thrown) };
+    }
   }
 
   private audited(
@@ -121,6 +143,7 @@ export class Channel implements SessionChannel {
     if (this.closed) return;
     this.closed = true;
     this.onClosed(this);
+    this.namedLocks?.close();
     closeUnlogged(this.unloggedReads);
     if (this.owned === null) this.disconnectTaken();
     // With another channel left the session is unaffected: calls here end, and the client replays them there.

@@ -19,7 +19,7 @@ import type { KnownWorkspaces } from "./effects/workspace.js";
 import { DeferredCommands } from "./commit/queue.js";
 import { Delegations } from "./commit/delegations.js";
 import { emptyFiles } from "../vfs/empty-files.js";
-import { BUILT_IN_SHARE } from "../wire/named-locks.js";
+import { BUILT_IN_SHARE, type LockService } from "../wire/named-locks.js";
 import { KernelGate } from "../vfs/kernel-gate.js";
 import { Listings } from "./files/listings.js";
 import { OpenFiles } from "./files/open-file.js";
@@ -41,6 +41,8 @@ export interface FileNodeOptions {
   readonly node: string;
   readonly runtime: Runtime;
   readonly coordinator: CoordinatorClient;
+  /** Absent: the node serves no named locks. */
+  readonly locks?: LockService;
   readonly lockAgainst: LockCheck;
   readonly isUntouched: TouchCheck;
   /** By this node's copy of the state. Absent: no NFS client is served. */
@@ -243,6 +245,11 @@ export class NodeCore {
   }
 
   /** True once every member supports a feature; it never becomes false again. */
+  get locks(): LockService {
+    if (this.options.locks !== undefined) return this.options.locks;
+    throw new HoldfastError(ErrorCode.NOT_SUPPORTED, `${this.node} serves no named locks`);
+  }
+
   has(feature: Feature): boolean {
     return supports(this.options.cluster(), feature);
   }

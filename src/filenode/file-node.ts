@@ -89,6 +89,10 @@ export class FileNodeImpl implements FileNode {
     return first;
   }
 
+  get locks(): FileNode["locks"] {
+    return this.core.locks;
+  }
+
   get shareNames(): readonly string[] {
     return [...this.core.options.shares.keys()];
   }

@@ -91,6 +91,7 @@ export function fileNodeWiring({ name, runtime, replica, coordinator }: Coordina
     node: name,
     runtime,
     coordinator: localCoordinatorClient(coordinator),
+    locks: coordinator.locks,
     deferMs: DEFER_MS,
     delegateAfter: DELEGATE_AFTER,
     lockAgainst: (io) => replica.state.lockAgainst(io),

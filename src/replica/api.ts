@@ -8,6 +8,8 @@ import { type Condition } from "../wire/conditions.js";
 export interface ProposeOptions {
   /** Monotonic deadline in ms of the runtime's clock; at it the response is DEADLINE_EXCEEDED or OUTCOME_UNKNOWN. */
   readonly deadlineMs?: number;
+  /** The command rests on what only the leader of this term knows, so it enters the log in this term or not at all. */
+  readonly onlyInTerm?: number;
 }
 
 /**

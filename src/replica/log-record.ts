@@ -121,6 +121,7 @@ const GROWTH = new Set([
   44, // SetBlob
   60, // ClaimKey
   61, // StoreKey
+  110, // AcquireLock
 ]);
 const LOCK = 36;
 const BATCH = 100;

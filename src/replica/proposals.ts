@@ -13,6 +13,8 @@ export interface Proposal {
   readonly command: Uint8Array;
   readonly deadlineMs: number;
   readonly done: ProposalDone;
+  /** See `ProposeOptions.onlyInTerm`. Zero: any term. */
+  readonly onlyInTerm: Term;
   /** Term in which it was appended or forwarded; zero: neither, it cannot be in any log. */
   sentTerm: Term;
   /** When it was sent last, for repeats of a forward. */
@@ -50,10 +52,19 @@ export class ProposalBook {
   }
 
   /** False when too much is in progress already: the caller answers OVERLOADED. */
-  add(command: Uint8Array, deadlineMs: number, done: ProposalDone): boolean {
+  add(command: Uint8Array, deadlineMs: number, done: ProposalDone, onlyInTerm: Term = 0): boolean {
     if (this.size >= this.countMax || this.bytes + command.length > BYTES_MAX) return false;
     this.bytes += command.length;
-    this.queue.push({ number: 0, command, deadlineMs, done, sentTerm: 0, sentMs: 0, repeated: false });
+    this.queue.push({
+      number: 0,
+      command,
+      deadlineMs,
+      done,
+      onlyInTerm,
+      sentTerm: 0,
+      sentMs: 0,
+      repeated: false,
+    });
     if (deadlineMs < this.earliestDeadlineMs) this.earliestDeadlineMs = deadlineMs;
     return true;
   }
@@ -65,6 +76,16 @@ export class ProposalBook {
     this.queue = [];
     for (let i = 0; i < taken.length; i++) (taken[i] as Proposal).number = this.nextNumber++;
     return taken;
+  }
+
+  /** Rejects what waits and was meant for another term alone. */
+  rejectOtherTerms(term: Term): void {
+    const isOutdated = ({ onlyInTerm }: Proposal) => onlyInTerm !== 0 && onlyInTerm !== term;
+    if (!this.queue.some(isOutdated)) return;
+    const outdated = this.queue.filter(isOutdated);
+    this.queue = this.queue.filter((proposal) => !isOutdated(proposal));
+    const error = errorDetail(ErrorCode.NOT_LEADER, "the term of the command is over");
+    for (const proposal of outdated) this.finish(proposal, { error });
   }
 
   /** They were not sent after all. */

@@ -21,7 +21,7 @@ export function propose(
 ): Promise<v1.ICommandResult> {
   const deadlineMs = options?.deadlineMs ?? member.clock.monotonicMs() + member.config.proposeTimeoutMs;
   return new Promise((resolve) => {
-    proposeEncoded(member, v1.Command.encode(command).finish(), deadlineMs, resolve);
+    proposeEncoded(member, v1.Command.encode(command).finish(), deadlineMs, resolve, options?.onlyInTerm);
   });
 }
 
@@ -30,10 +30,11 @@ export function proposeEncoded(
   command: Uint8Array,
   deadlineMs: number,
   done: ProposalDone,
+  onlyInTerm?: number,
 ): void {
   const { refusal, book } = member;
   if (refusal !== null) return done({ error: refusal });
-  if (!book.add(command, deadlineMs, done)) {
+  if (!book.add(command, deadlineMs, done, onlyInTerm)) {
     member.meter.count("proposals_overloaded");
     return done({ error: overloaded(member.config.name, book.size) });
   }
@@ -48,6 +49,7 @@ export function proposeWaiting(member: Member): void {
   const { book, passed, role, clock } = member;
   if (book.waiting === 0 && passed.incoming.length === 0) return;
   const nowMs = clock.monotonicMs();
+  book.rejectOtherTerms(role.term);
   if (role.isLeader) {
     if (role.ready && !gathering(member)) append(member, nowMs);
   } else if (role.leaderId !== 0 && nowMs >= passed.refusedUntilMs && member.connected.has(role.leaderId)) {

@@ -13,11 +13,13 @@ import type {
 import type { SessionRecord } from "./tables/sessions.js";
 import type { HandleRecord } from "./tables/handle-row.js";
 import type { LeaseRecord } from "./tables/leases.js";
+import type { ClaimRecord } from "./tables/named-locks.js";
 import type { KeyHead } from "./rules/key-items.js";
 import type { FileIo } from "./steps/file-locks.js";
 import type { View } from "./view.js";
 
 export type {
+  ClaimRecord,
   ClusterRecord,
   DirtyRecord,
   EffectRecord,

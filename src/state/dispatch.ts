@@ -20,6 +20,14 @@ import { handOverKey, moveKeys, recallKeys } from "./commands/key-transfers.js";
 import { claimKey, expireKey, releaseKey, storeKey } from "./commands/keys.js";
 import { ackLease, breakLeasesCommand, expireBreak, noteRecalls } from "./commands/leases.js";
 import { cancelPending, lock, lockPrepared } from "./commands/locks.js";
+import {
+  acquireLock,
+  expireLockClaim,
+  forgetLockHolders,
+  leaveLockQueue,
+  moveLockSessions,
+  releaseLock,
+} from "./commands/named-locks.js";
 import { reinstateNodeLease, revokeNodeLease } from "./commands/node-leases.js";
 import { nodeDown, pauseTakeovers, registerNode, removeNode, scheduleNode } from "./commands/nodes.js";
 import { openHandle, reconnectHandle } from "./commands/opens.js";
@@ -38,6 +46,7 @@ import {
 import { setUser } from "./commands/users.js";
 import { moveVirtualIps } from "./commands/virtual-ips.js";
 import { breakDirectories } from "./steps/breaks.js";
+import { grantAfterLockFiles } from "./steps/named-locks.js";
 import { fail, type Tx } from "./tx.js";
 
 /** Names of all commands. */
@@ -110,6 +119,12 @@ const HANDLERS: Handlers = {
   endOperation,
   noteFailover,
   notePauses,
+  acquireLock,
+  releaseLock,
+  leaveLockQueue,
+  expireLockClaim,
+  forgetLockHolders,
+  moveLockSessions,
   batch,
 };
 
@@ -127,6 +142,7 @@ export function dispatch(tx: Tx, command: Command): v1.ICommandResult {
     breakDirectories(tx);
     retryWoken(tx);
   }
+  grantAfterLockFiles(tx);
   return result;
 }
 

@@ -73,6 +73,12 @@ export const EventKind = {
   fileLocks: "file-locks",
   /** A lock is about to be granted elsewhere: [each other node that has the file open]. */
   lockPrepare: "lock-prepare",
+  /** A waiter has got a named lock, or lost its place (`handle_id`): [the node where it has asked]. */
+  lockWaitEnded: "lock-wait-ended",
+  /** A named lock has ended at its timeout (`handle`). */
+  lockExpired: "lock-expired",
+  /** An operator, or the next run of its program, has ended a claim to a named lock (`handle`). */
+  lockClosed: "lock-closed",
   keyClaimed: "key-claimed",
   /** A resume key has a new owner: [new owner], and [former owner] if that is still up. */
   keyMoved: "key-moved",

@@ -10,6 +10,8 @@ export const Kind = {
   lease: 0x21,
   lock: 0x22,
   fileToken: 0x23,
+  lockClaim: 0x24,
+  endedHolder: 0x25,
   effect: 0x30,
   pending: 0x31,
   nameChange: 0x32,

@@ -12,6 +12,7 @@ import { HandleRow } from "./tables/handle-row.js";
 import { misfit } from "./tables/small-fields.js";
 import { LeaseRow } from "./tables/leases.js";
 import { LockRow } from "./tables/locks.js";
+import { ClaimRow, EndedHolderRow } from "./tables/named-locks.js";
 import {
   ClusterRow,
   clusterRecord,
@@ -52,6 +53,9 @@ export class Loader {
   readonly #leased: HandleRow[] = [];
   /** Locks: a handle takes its own in the order of their grants. */
   readonly #locks: LockRow[] = [];
+  /** These two enter their table in the order of their numbers. */
+  readonly #claims: ClaimRow[] = [];
+  readonly #ended: EndedHolderRow[] = [];
   /** Sessions with closed handles, which have an order of their own. */
   readonly #withClosed = new Set<SessionRow>();
   #finishing: Iterator<void> | null = null;
@@ -97,6 +101,14 @@ export class Loader {
       store.handles.addLock(handle, lock, true);
       yield;
     }
+    for (const claim of this.#claims.sort((a, b) => a.r.number - b.r.number)) {
+      store.namedLocks.add(claim);
+      yield;
+    }
+    for (const holder of this.#ended.sort((a, b) => a.number - b.number)) {
+      store.namedLocks.ended.set(holder.id, holder);
+      yield;
+    }
     for (const handle of this.#leased) {
       const lease = store.leases.of(handle);
       if (lease === undefined) throw damaged("a handle has a lease that is not there");
@@ -130,6 +142,8 @@ export class Loader {
   #adopt(row: Row, record: Loaded): void {
     this.store.journal.adopt(row, record.key, record.value);
     if (row instanceof LockRow) this.#locks.push(row);
+    if (row instanceof ClaimRow) this.#claims.push(row);
+    if (row instanceof EndedHolderRow) this.#ended.push(row);
     if (!(row instanceof HandleRow)) return;
     if (row.isOpen && row.leaseKey !== "") this.#leased.push(row);
     if (row.state === v1.HandleState.HANDLE_CLOSED) this.#withClosed.add(row.session);
@@ -178,6 +192,11 @@ const TAKERS: Record<Kind, Taker> = {
     const row = new FileTokenRow(share, path, token);
     store.fileTokens.add(row);
     return row;
+  },
+  [Kind.lockClaim]: (_store, value) => new ClaimRow(v1.LockClaimRecord.decode(value)),
+  [Kind.endedHolder]: (_store, value) => {
+    const { number, id, untilMs } = v1.EndedHolderRecord.decode(value);
+    return new EndedHolderRow(number, idOf(id), untilMs);
   },
   [Kind.effect]: (store, value) => {
     const row = new EffectRow(effectRecord(v1.EffectRecord.decode(value)));

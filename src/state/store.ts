@@ -6,6 +6,7 @@ import { FileTokenTable } from "./tables/file-tokens.js";
 import { HandleRow } from "./tables/handle-row.js";
 import { HandleTable } from "./tables/handles.js";
 import { LeaseRow, LeaseTable } from "./tables/leases.js";
+import { NamedLockTable } from "./tables/named-locks.js";
 import { NameTable } from "./tables/names.js";
 import { PendingTable } from "./tables/pending.js";
 import {
@@ -42,6 +43,7 @@ export class Store {
   readonly handles = new HandleTable();
   readonly leases = new LeaseTable();
   readonly fileTokens = new FileTokenTable();
+  readonly namedLocks = new NamedLockTable();
   readonly effects = new EffectTable();
   readonly pending = new PendingTable();
   readonly names = new NameTable();

@@ -1,5 +1,6 @@
 import { errorDetail, type ErrorCode, type ErrorExtras } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
+import { lockNameOf } from "../wire/named-locks.js";
 import type { EventKind } from "./events.js";
 import { bytesOf, type Id } from "./ids.js";
 import type { Store } from "./store.js";
@@ -24,6 +25,8 @@ export class Tx {
   readonly woken = new Set<PendingRow>();
   /** Files that were changed, or may have been: after the command the leases of their directories end. */
   changed: ChangedFile[] = [];
+  /** Files in `.locks` whose locks may have ended: named locks wait for those from before cluster version 14. */
+  readonly lockFiles: { readonly share: string; readonly name: string }[] = [];
 
   constructor(
     readonly store: Store,
@@ -84,6 +87,8 @@ export class Tx {
 
   /** Something changed at this file: what waits there is tried again. */
   wake(share: string, path: string, fileId: string): void {
+    const name = lockNameOf(path);
+    if (name !== null) this.lockFiles.push({ share, name });
     if (this.store.pending.byId.size === 0) return;
     for (const row of this.store.pending.near(share, path)) this.woken.add(row);
     for (const row of this.store.pending.ofFile(share, fileId)) this.woken.add(row);

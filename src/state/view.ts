@@ -12,7 +12,9 @@ import type { HeldLock } from "./rules/lock-conflict.js";
 import { parentKeyOf } from "./steps/changes.js";
 import { isListingCached } from "./steps/early.js";
 import { type FileIo, lockAgainst, preparingOn } from "./steps/file-locks.js";
+import { hasNoFiles } from "./steps/named-locks.js";
 import { isNfsRecalling, nfsDelegationOf, nfsDelegationsOf } from "./steps/nfs-delegations.js";
+import { handleOfClaim, sessionOfClaim } from "./steps/claim-records.js";
 import { placeNumber, sessionCandidates } from "./steps/placement.js";
 import { testLock } from "./steps/posix-locks.js";
 import { posixResult } from "./steps/posix-opens.js";
@@ -31,6 +33,7 @@ import type {
 import type { SessionRecord } from "./tables/sessions.js";
 import type { HandleRecord } from "./tables/handle-row.js";
 import type { LeaseRecord } from "./tables/leases.js";
+import type { ClaimRecord } from "./tables/named-locks.js";
 import { shareBits } from "./tables/small-fields.js";
 import { type DirectoryUse, TouchedDirectories } from "./touched-directories.js";
 import { TouchedFiles } from "./touched-files.js";
@@ -245,6 +248,42 @@ export class View {
     return this.store.sessions.delegated.at(share, directoryOf(path)).length > 0;
   }
 
+  lockClaim(id: Uint8Array): ClaimRecord | undefined {
+    return this.store.namedLocks.claims.get(idOf(id))?.r;
+  }
+
+  /** In the order of their numbers. */
+  *lockClaims(): Iterable<ClaimRecord> {
+    for (const row of this.store.namedLocks.claims.values()) yield row.r;
+  }
+
+  *lockHolders({ share, name }: ClaimRecord): Iterable<ClaimRecord> {
+    for (const row of this.store.namedLocks.lockOf(share, name)?.holders ?? []) yield row.r;
+  }
+
+  /** The node's sessions that have claims to named locks, and nothing on the storage. */
+  lockSessionsOf(node: string): number[] {
+    const { namedLocks, sessions } = this.store;
+    const ids = new Set<number>();
+    for (const { r } of namedLocks.claims.values()) {
+      const session = sessions.byId.get(r.sessionId);
+      if (session?.r.owner === node && hasNoFiles(this.store, session)) ids.add(r.sessionId);
+    }
+    return [...ids];
+  }
+
+  /** A claim as operators see it: a handle with one lock, in a session. */
+  claimAsHandle(claim: ClaimRecord): { handle: HandleRecord; session: SessionRecord } {
+    const session = sessionOfClaim(this.store, claim);
+    return { handle: handleOfClaim(claim, session), session };
+  }
+
+  /** The cluster time from which the first ended holder may be forgotten; Infinity if there is none. */
+  firstHolderForgottenMs(): number {
+    for (const { untilMs } of this.store.namedLocks.ended.values()) return untilMs;
+    return Number.POSITIVE_INFINITY;
+  }
+
   key(key: string): v1.IResumeKeyRecord | undefined {
     return this.store.keys.byName.get(key)?.toRecord();
   }
@@ -313,7 +352,7 @@ export class View {
       sessions: sessions.byId.size,
       handles: handles.byId.size - handles.closedCount,
       keys: keys.byName.size,
-      locks: handles.lockCount,
+      locks: handles.lockCount + this.store.namedLocks.heldCount,
     };
   }
 }

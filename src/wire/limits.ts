@@ -78,6 +78,15 @@ export const limits = {
   /** From cluster version 4 on. Each unlock tries them all again. */
   waitingLocksPerFileMax: 512,
   lockElementsMax: 64,
+  /** Holders and waiters of all named locks, with the holders that have ended within `endedHolderMs`. */
+  lockHoldersMax: 2_000_000,
+  waitersPerNameMax: 10_000,
+  /** For so long after its release or loss, a holder of a named lock does not get it again. */
+  endedHolderMs: 60_000,
+  holdersForgottenPerEntry: 2_000,
+  /** For so long a waiter whose caller has gone keeps its place. */
+  awayWaiterMs: 5_000,
+  renewalsPerCallMax: 1_000,
   /** An open owner or a lock owner of a POSIX session. */
   ownerBytesMax: 1024,
   keysMax: 5_000_000,

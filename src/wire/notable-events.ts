@@ -23,6 +23,8 @@ export const NOTABLE_KINDS: readonly string[] = [
   "session-replaced",
   "handle-forced-closed",
   "handle-expired",
+  "lock-closed",
+  "lock-expired",
   "key-expired",
   "key-intent-dropped",
   "failover",

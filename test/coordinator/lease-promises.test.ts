@@ -21,6 +21,7 @@ function nodes(...records: v1.INodeRecord[]) {
     node: (name: string) => byName.get(name),
     nodes: () => byName.values(),
     members: () => members.values(),
+    lockSessionsOf: () => [],
   } as unknown as StateView;
   return { byName, members, view };
 }

@@ -6,7 +6,7 @@ import { v1 } from "../../src/wire/index.js";
 import { BUILT_IN_SHARE, lockOpen } from "../../src/wire/named-locks.js";
 import { TestClient, World } from "./world.js";
 
-describe("where named locks live", () => {
+describe("where the files of named locks are, below cluster version 14", () => {
   const openIn = (share: string, more: v1.IOpenRequest = {}) => ({
     open: { ...lockOpen(share, ".locks/nightly", true), ...more },
   });
@@ -14,7 +14,7 @@ describe("where named locks live", () => {
     (await client.must({ ping: { lockShare: true } })).done?.lockShare;
 
   /** Anna has a lock file of demo open at n1. Bert is at n2, which also serves a share that comes first by name. */
-  async function twoShares(version?: number) {
+  async function twoShares(version = 13) {
     const world = new World();
     world.init(version);
     const anna = await TestClient.make(1).open(await world.start("n1"));

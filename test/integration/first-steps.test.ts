@@ -76,14 +76,14 @@ describe("the first steps after holdfast up", function () {
       README.match(/(?<=^\$ ).*/gm) ?? [];
     const heldBesides = (line: string, former: string) =>
       until("a node has the lock", WITHIN_MS, async () => {
-        const [, id, owner] = /^(\w+) +(n\d) +open .* 1 +demo:/m.exec(await must(line)) ?? [];
+        const [, id, owner] = /^(\w+) +(n\d) +open .* 1 +\.cluster:/m.exec(await must(line)) ?? [];
         return owner === undefined || owner === former ? null : { id, owner };
       });
     const holder = start(`exec ${lock.replace(/ &$/, "")}`);
     const end = ended(holder);
     try {
       const first = await heldBesides(handles, "");
-      const { code, stdout, stderr } = await ended(start(transfer));
+      const { code, stdout, stderr } = await ended(start(transfer.replace("ee00efe6d5ed", first.id ?? "")));
       assert.equal(code, 0, stderr);
       const [, from = ""] = /(n\d) .* moved /.exec(stdout) ?? assert.fail("nothing has moved");
       const [note] = /^note: .*, and /m.exec(README) ?? assert.fail("the README has no note");

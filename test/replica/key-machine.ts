@@ -1,3 +1,4 @@
+import assert from "node:assert/strict";
 import { crc32 } from "node:zlib";
 import type { Applied, ApplyContext, DirtyRecord, StateMachine } from "../../src/state/index.js";
 import { clusterRecord, memberRecord, nodeRecord } from "../../src/state/tables/records.js";
@@ -174,6 +175,12 @@ export function keyMachine(): StateMachine & { readonly applied: number } {
     obstructsReader: () => false,
     lockAgainst: () => undefined,
     testLock: () => null,
+    lockClaim: () => undefined,
+    lockClaims: () => [],
+    lockHolders: () => [],
+    lockSessionsOf: () => [],
+    claimAsHandle: () => assert.fail("this machine has no named locks"),
+    firstHolderForgottenMs: () => Infinity,
     posixHandle: () => null,
     operations: () => [],
     failovers: () => [],

@@ -1,134 +1,15 @@
 import assert from "node:assert/strict";
-import { type ClientOptions, connectOver, HoldfastError, type Session } from "../../src/client/index.js";
-import type { FileNode } from "../../src/filenode/api.js";
-import { acquire, type HolderCall, release, renew } from "../../src/protocols/grpc/lock-holders.js";
 import { UnaryCalls } from "../../src/protocols/stateless-sessions.js";
-import { SimClock, SimProcess, Simulation } from "../../src/testing/sim/index.js";
-import { isUnavailable } from "../../src/wire/grpc-errors.js";
 import { v1 } from "../../src/wire/index.js";
-import { seedOr } from "../soak.js";
-import type { LeanNode } from "./lean/node.js";
+import { limits } from "../../src/wire/limits.js";
 import { runLean } from "./lean/run.js";
-import { LeanWorld } from "./lean/world.js";
+import { codeOf, PEER, type Program, Stage } from "./named-lock-stage.js";
 
 const BYTE = { offset: 0, length: 1 };
-const PEER = { principal: "tester", address: "test" };
-
-interface Program {
-  readonly session: Session;
-  readonly process: SimProcess;
-  cutOff(isCut?: boolean): void;
-}
-
-/** A simulated cluster with the default timing, and no fault but those that a test makes. */
-class Stage {
-  readonly world = new LeanWorld(new Simulation(seedOr(1)));
-  readonly fileNodes = new Map<string, FileNode>();
-  private nextPlace = 100;
-
-  static play(script: (stage: Stage) => Promise<void>): () => Promise<void> {
-    return () => {
-      const stage = new Stage();
-      return stage.world.run(stage.start().then(() => script(stage)));
-    };
-  }
-
-  private async start(): Promise<void> {
-    const { streams, nodes } = this.world;
-    const listen = streams.listen.bind(streams);
-    streams.listen = (address, listener) => {
-      if (listener) this.fileNodes.set(listener.node, listener.fileNode);
-      listen(address, listener);
-    };
-    for (const node of nodes) node.start();
-    await this.until("all nodes serve", () => nodes.every((node) => node.serves));
-  }
-
-  get nowMs(): number {
-    return this.world.sim.nowUs / 1000;
-  }
-
-  get state() {
-    return this.world.leader()?.state ?? assert.fail("no leader");
-  }
-
-  pass(ms: number): Promise<void> {
-    return this.world.pause(ms * 1000);
-  }
-
-  until(what: string, condition: () => boolean): Promise<void> {
-    return this.world.within(30_000_000, "test", () => (condition() ? [] : [`not yet: ${what}`]));
-  }
-
-  waiters(count: number): Promise<void> {
-    return this.until(
-      `${count} wait`,
-      () => !!this.world.leader() && [...this.state.pending()].length === count,
-    );
-  }
-
-  process(): SimProcess {
-    const { sim } = this.world;
-    return new SimProcess(sim, new SimClock(sim, 1, 5_000), sim.seeds.stream(`program ${this.nextPlace++}`));
-  }
-
-  async program(at: number, options: Partial<ClientOptions> = {}): Promise<Program> {
-    const { streams, addresses, network, nodes } = this.world;
-    const process = this.process();
-    const place = this.nextPlace;
-    const session = await connectOver(streams.clientNetwork(place, process), process.runtime(), {
-      nodes: addresses.slice(at, at + 1),
-      ...options,
-    });
-    const cutOff = (isCut = true) => {
-      for (const { id } of nodes) {
-        network.block(place, id, isCut);
-        network.block(id, place, isCut);
-      }
-    };
-    return { session, process, cutOff };
-  }
-
-  ownerOf({ session }: Program): LeanNode {
-    return this.world.node(session.owner) ?? assert.fail("no owner");
-  }
-
-  isolate(node: LeanNode): void {
-    for (const { id } of this.world.nodes.filter((other) => other !== node)) {
-      this.world.network.block(node.id, id, true);
-      this.world.network.block(id, node.id, true);
-    }
-  }
-
-  /** A call of the Locks service at a node, repeated as gRPC would. */
-  async call<Request, Reply>(
-    at: string,
-    method: (call: HolderCall, request: Request) => Promise<Reply>,
-    request: Request,
-    { signal = new AbortController().signal, principal = "tester" } = {},
-  ): Promise<Reply> {
-    for (let tries = 1; ; tries++) {
-      const node = this.fileNodes.get(at) ?? assert.fail(at);
-      try {
-        return await method({ node, peer: { ...PEER, principal }, signal }, request);
-      } catch (error) {
-        if (!isUnavailable(HoldfastError.from(error).code) || signal.aborted || tries === 10) throw error;
-      }
-      await this.pass(500);
-    }
-  }
-}
-
-function codeOf(call: Promise<unknown>): Promise<string> {
-  return call.then(
-    () => "success",
-    (error: unknown) => HoldfastError.from(error).codeName,
-  );
-}
 
 describe("a named lock", () => {
   it(
-    "has one holder or shared ones, also within a session, and is the lock of release 0.4.0",
+    "has one holder or shared ones, also within a session, under any name",
     Stage.play(async (stage) => {
       const [a, b] = [await stage.program(0), await stage.program(1)];
       const first = await a.session.lock("nightly");
@@ -136,9 +17,6 @@ describe("a named lock", () => {
         [await a.session.tryLock("nightly"), await b.session.tryLock("nightly")],
         [null, null],
       );
-      const old = await b.session.open("demo:/.locks/nightly", { disposition: "open-if" });
-      assert.equal(await old.tryLock(BYTE), false);
-      assert.equal(await codeOf(b.session.remove("demo:/.locks/nightly")), "SHARING_VIOLATION");
       await first[Symbol.asyncDispose]();
       await first.release();
       assert.deepEqual([first.lost.aborted, first.leftMs()], [false, 0]);
@@ -150,21 +28,26 @@ describe("a named lock", () => {
       assert.equal(await a.session.tryLock("nightly"), null);
       await a.session.close();
       assert.deepEqual([shared[0]?.lost.aborted, first.lost.aborted], [true, false]);
-      for (const name of ["", "a/b", "..", "x".repeat(256)])
+      for (const name of ["", "a\0b", "x".repeat(256)])
         assert.equal(await codeOf(b.session.lock(name)), "OBJECT_NAME_INVALID", name);
+      for (const name of ["orders/17", "db:migrate", "sync-OFFICE\\anna", ":first", "..", "a\nb", "größe"]) {
+        await b.session.lock(name);
+        assert.equal(await b.session.tryLock(name), null, name);
+      }
+      assert.equal(await b.session.tryLock(".cluster:/.locks/orders/17"), null, "as holdfast locks shows it");
+      assert.equal(await codeOf(b.session.stat("demo:/.locks")), "OBJECT_NAME_NOT_FOUND");
       assert.equal(await codeOf(b.session.lock("x".repeat(255), { timeoutMs: 1_000 })), "success");
       assert.equal(await codeOf(b.session.lock("a", { timeoutMs: 999 })), "INVALID_ARGUMENT");
     }),
   );
 
   it(
-    "costs one commit to take and one to release, while other nodes have its file open",
+    "costs one log entry to take, one to release and none to renew, and leaves nothing behind",
     Stage.play(async (stage) => {
       const programs = [await stage.program(0), await stage.program(1), await stage.program(2)];
-      for (const { session } of programs) await (await session.lock("busy")).release();
       const tokens: number[] = [];
       for (const { session } of [...programs, ...programs]) {
-        const lock = await session.lock("busy");
+        const lock = await session.lock(`new name ${tokens.length}`);
         tokens.push(lock.token);
         await lock.release();
       }
@@ -178,6 +61,14 @@ describe("a named lock", () => {
       await stage.waiters(1);
       await held?.release();
       assert.equal((await next)?.token, (held?.token ?? 0) + 2, "the release's own commit passes it on");
+      await (await next)?.release();
+      const renewed = await programs[2]?.session.lock("renewed", { timeoutMs: 1_000 });
+      const { revision } = stage;
+      await stage.pass(10_000);
+      assert.deepEqual([renewed?.lost.aborted, stage.revision], [false, revision]);
+      await renewed?.release();
+      await stage.pass(limits.endedHolderMs + 2_000);
+      assert.deepEqual([[...stage.state.lockClaims()], stage.state.firstHolderForgottenMs()], [[], Infinity]);
     }),
   );
 
@@ -286,17 +177,141 @@ describe("a named lock", () => {
     "holds up no other lock of a session that waits for many",
     Stage.play(async (stage) => {
       const [a, b] = [await stage.program(0), await stage.program(1)];
-      const names = Array.from({ length: 34 }, (_, i) => `many ${i}`);
-      const held = await Promise.all(names.map((name) => a.session.lock(name)));
+      const names = Array.from({ length: limits.renewalsPerCallMax + 1 }, (_, i) => `many ${i}`);
+      const held = await Promise.all(names.map((name) => a.session.lock(name, { timeoutMs: 3_000 })));
       const waits = names.map((name) => b.session.lock(name));
-      await stage.waiters(32);
+      await stage.waiters(names.length);
       await b.session.lock("free", { deadlineMs: 1_000 });
-      const queued = [...stage.state.pending()].map(({ path }) => path);
-      const beyond = names.findIndex((name) => !queued.includes(`.locks/${name}`));
-      await held[beyond]?.release();
-      await waits[beyond];
-      await Promise.all(held.map((lock) => lock.release()));
+      await stage.pass(4_000);
+      assert.ok(held.every(({ lost }) => !lost.aborted));
+      await a.session.close();
       await Promise.all(waits);
+    }),
+  );
+
+  it(
+    "is not granted after its wait was given up, and an outage is not reported as another holder",
+    Stage.play(async (stage) => {
+      const [a, b] = [await stage.program(0), await stage.program(1)];
+      const held = await a.session.lock("job");
+      const giveUp = new AbortController();
+      const aborted = codeOf(b.session.lock("job", { signal: giveUp.signal }));
+      await assert.rejects(b.session.lock("job", { deadlineMs: 1_000 }), /while waiting for lock job/);
+      giveUp.abort();
+      assert.equal(await aborted, "CANCELLED");
+      await stage.waiters(0);
+      await held.release();
+      assert.notEqual(await a.session.tryLock("job"), null);
+      for (const node of stage.world.nodes) node.crash(false);
+      await assert.rejects(b.session.lock("job", { deadlineMs: 5_000 }), /before the cluster responded/);
+    }),
+  );
+
+  it(
+    "is asked for again by a waiter that was blocked for longer than its timeout",
+    Stage.play(async (stage) => {
+      const [a, b] = [await stage.program(0), await stage.program(1)];
+      const held = await a.session.lock("job");
+      const next = b.session.lock("job", { timeoutMs: 1_000 });
+      await stage.waiters(1);
+      b.process.pause(true);
+      await stage.waiters(0);
+      await held.release();
+      b.process.pause(false);
+      assert.ok((await next).leftMs() > 500);
+    }),
+  );
+
+  it(
+    "of a share is a lock of its own, and a file's lock waits for a reader",
+    Stage.play(async (stage) => {
+      const [a, b] = [await stage.program(0), await stage.program(1)];
+      await a.session.lock("nightly");
+      await a.session.lock("demo:/.locks/nightly");
+      assert.equal(await b.session.tryLock("DEMO:/.locks/nightly"), null);
+      assert.equal(await codeOf(b.session.lock("dmeo:/.locks/nightly")), "UNKNOWN_SHARE");
+      await a.session.writeFile("demo:/job.lock", "");
+      const reader = await a.session.open("demo:/job.lock", { access: "read", shareMode: { read: true } });
+      assert.equal(await b.session.tryLock("demo:/job.lock"), null);
+      assert.equal(await codeOf(b.session.lock("demo:/job.lock", { deadlineMs: 500 })), "DEADLINE_EXCEEDED");
+      const waiting = b.session.lock("demo:/job.lock");
+      await stage.pass(2_000);
+      await reader.close();
+      await waiting;
+      assert.equal(await a.session.tryLock("demo:/job.lock"), null);
+    }),
+  );
+
+  it(
+    "ends at once for an operator, and for the next run of a program with an identity",
+    Stage.play(async (stage) => {
+      const [a, other] = [await stage.program(0, { identity: "cron" }), await stage.program(1)];
+      const { lost } = await a.session.lock("closed");
+      const [claim] = stage.state.lockClaims();
+      await stage.world.leader()?.propose({ forceClose: { handleId: claim?.id ?? null } });
+      await stage.pass(100);
+      assert.match(String(lost.reason), /taken away by an operator/);
+      await a.session.lock("job");
+      a.session.abandon();
+      await stage.pass(500);
+      assert.equal(await other.session.tryLock("job"), null);
+      const nextRun = await stage.program(2, { identity: "cron" });
+      assert.notEqual(await nextRun.session.tryLock("job"), null);
+    }),
+  );
+
+  it(
+    "outlives a session whose timeout is shorter",
+    Stage.play(async (stage) => {
+      const [a, b] = [await stage.program(0, { sessionTimeoutMs: 1_000 }), await stage.program(1)];
+      const held = await a.session.lock("long", { timeoutMs: 60_000 });
+      a.cutOff();
+      await stage.until("the session has expired", () => stage.state.session(a.session.id) === undefined);
+      a.cutOff(false);
+      await stage.pass(100_000);
+      assert.deepEqual([held.lost.aborted, await b.session.tryLock("long")], [false, null]);
+    }),
+  );
+
+  it(
+    "goes on while the share hangs",
+    Stage.play(async (stage) => {
+      const [a, b] = [await stage.program(0), await stage.program(1)];
+      const held = await a.session.lock("job", { timeoutMs: 1_000 });
+      stage.world.shareTimes.hungUntilUs = (stage.nowMs + 60_000) * 1_000;
+      for (let i = 0; i < 300; i++) void codeOf(a.session.mkdir(`demo:/${i}`));
+      const next = b.session.lock("job");
+      await stage.pass(20_000);
+      assert.equal(held.lost.aborted, false);
+      const sinceMs = stage.nowMs;
+      await held.release();
+      await next;
+      assert.ok(stage.nowMs - sinceMs < 100, `${stage.nowMs - sinceMs} ms`);
+    }),
+  );
+
+  it(
+    "goes on while the fence of its node fails, and so does a session that has no files",
+    Stage.play(async (stage) => {
+      const [a, b] = [await stage.program(0), await stage.program(0)];
+      const held = [
+        await a.session.lock("a", { timeoutMs: 5_000 }),
+        await b.session.lock("b", { timeoutMs: 5_000 }),
+      ];
+      await b.session.open("demo:/file", { disposition: "open-if" });
+      const dead = stage.ownerOf(a);
+      stage.world.fences.fence = () => Promise.reject(new Error("the storage does not respond"));
+      dead.crash(true);
+      await stage.pass(20_000);
+      assert.deepEqual(
+        held.map(({ lost }) => lost.aborted),
+        [false, false],
+      );
+      const ownerOf = ({ session }: Program) => stage.state.session(session.id)?.owner;
+      assert.deepEqual([ownerOf(a) === dead.name, ownerOf(b) === dead.name], [false, true]);
+      await a.session.mkdir("demo:/served");
+      await held[1]?.release();
+      assert.notEqual(await a.session.tryLock("b"), null);
     }),
   );
 });
@@ -343,68 +358,12 @@ describe("a fencing token", () => {
   );
 });
 
-describe("the Locks service", () => {
-  const anna = { name: "leader", holder: "anna's random id", timeoutMs: 3_000 };
-  const bert = { ...anna, holder: "bert's random id" };
-
-  it(
-    "takes the library's lock, at any node, and each call may be repeated",
-    Stage.play(async (stage) => {
-      const { session } = await stage.program(0);
-      const twice = await Promise.all(["n1", "n2"].map((node) => stage.call(node, acquire, anna)));
-      assert.deepEqual([twice[1], await stage.call("n3", acquire, anna)], [twice[0], twice[0]]);
-      assert.equal(await session.tryLock("leader"), null);
-      for (const waitMs of [0, 500])
-        assert.equal(await codeOf(stage.call("n2", acquire, { ...bert, waitMs })), "LOCK_NOT_GRANTED");
-      assert.equal(await codeOf(stage.call("n1", renew, bert)), "UNKNOWN_HANDLE");
-      await stage.call("n1", release, anna, { principal: "another" });
-      assert.deepEqual(await stage.call("n1", renew, anna), { validMs: 2_850 });
-      for (const node of ["n2", "n3"]) await stage.call(node, release, anna);
-      assert.equal(await codeOf(stage.call("n1", renew, anna)), "UNKNOWN_HANDLE");
-      assert.ok(((await session.tryLock("leader"))?.token ?? 0) > (twice[0]?.token ?? Infinity));
-      for (const wrong of [
-        { holder: "" },
-        { holder: "x".repeat(257) },
-        { timeoutMs: 999 },
-        { timeoutMs: 300_001 },
-      ])
-        assert.equal(await codeOf(stage.call("n1", acquire, { ...bert, ...wrong })), "INVALID_ARGUMENT");
-    }),
-  );
-
-  it(
-    "keeps a renewed lock through a failover, and gives it away soon after the time that it has promised",
-    Stage.play(async (stage) => {
-      await stage.call("n1", acquire, anna);
-      const gone = new AbortController();
-      const givenUp = codeOf(stage.call("n2", acquire, { ...bert, holder: "gone" }, { signal: gone.signal }));
-      await stage.waiters(1);
-      gone.abort();
-      assert.equal(await givenUp, "NOT_READY");
-      let grantedAtMs = 0;
-      const next = stage.call("n3", acquire, bert).then(() => (grantedAtMs = stage.nowMs));
-      let validUntilMs = 0;
-      for (let i = 0; i < 8; i++) {
-        if (i === 2) stage.world.node("n1")?.crash(true);
-        validUntilMs = stage.nowMs + ((await stage.call(i < 2 ? "n1" : "n2", renew, anna)).validMs ?? 0);
-        await stage.pass(900);
-      }
-      await next;
-      assert.ok(
-        grantedAtMs > validUntilMs && grantedAtMs < validUntilMs + 500,
-        `${grantedAtMs - validUntilMs} ms`,
-      );
-      assert.equal(await codeOf(stage.call("n2", renew, anna)), "UNKNOWN_HANDLE");
-    }),
-  );
-});
-
 describe("a session of unary RPCs", () => {
   it(
     "keeps its handles by any keepalive, also one that reaches the new owner first",
     Stage.play(async (stage) => {
       const unaryAt = (name: string) => {
-        const node = stage.fileNodes.get(name) ?? assert.fail(name);
+        const node = stage.world.node(name)?.fileNode ?? assert.fail(name);
         const calls = new UnaryCalls(node, stage.process().runtime());
         node.onUnattended(() => {});
         return calls;

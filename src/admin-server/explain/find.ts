@@ -59,6 +59,11 @@ export async function findHandle(
     if (found.size === FOUND_MAX) break;
     if (++scanned % SLICE === 0) await pause();
   }
+  for (const claim of state.lockClaims()) {
+    if (found.size === FOUND_MAX) break;
+    if (hex(claim.id).startsWith(prefix)) found.add(hex(claim.id));
+    if (++scanned % SLICE === 0) await pause();
+  }
   if (found.size === 0)
     for (const event of events) if (hex(event.handleId).startsWith(prefix)) found.add(hex(event.handleId));
   if (found.size === 0) {

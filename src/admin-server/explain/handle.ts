@@ -1,4 +1,10 @@
-import { EventKind, type HandleRecord, type LeaseRecord, type SessionRecord } from "../../state/index.js";
+import {
+  type ClaimRecord,
+  EventKind,
+  type HandleRecord,
+  type LeaseRecord,
+  type SessionRecord,
+} from "../../state/index.js";
 import { limits } from "../../wire/limits.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
@@ -18,6 +24,8 @@ const HANDLE_KINDS: ReadonlySet<string> = new Set([
   EventKind.handleForcedClosed,
   EventKind.handleExpired,
   EventKind.handleMoved,
+  EventKind.lockClosed,
+  EventKind.lockExpired,
   EventKind.leaseBreak,
   EventKind.effectFinished,
   EventKind.pendingDone,
@@ -25,7 +33,11 @@ const HANDLE_KINDS: ReadonlySet<string> = new Set([
 
 /** Explains a handle's state: its own history, and the steps that moved or disconnected its session. */
 export function explainHandle(world: ExplainWorld, idHex: string): v1.IExplainReply {
-  const handle = world.state.handle(Buffer.from(idHex, "hex"));
+  const id = Buffer.from(idHex, "hex");
+  const handle = world.state.handle(id);
+  const claim = world.state.lockClaim(id);
+  if (claim !== undefined && world.shows?.(world.state.claimAsHandle(claim).handle) !== false)
+    return explainClaim(world, claim);
   if (handle === undefined || world.shows?.(handle) === false) return goneHandle(world, idHex);
   const session = world.state.session(handle.sessionId);
   const chain = handleChain(world, idHex, handle);
@@ -36,6 +48,17 @@ export function explainHandle(world: ExplainWorld, idHex: string): v1.IExplainRe
   const apart = session?.derivedFrom ? `, moved on its own from session ${session.derivedFrom}` : "";
   const what = `Handle ${shortId(handle.id)} on ${fileName(handle.share, handle.path)}, session ${handle.sessionId} of client ${session?.clientName || "(unnamed)"}, at ${owner}${apart}`;
   return reply(chain, `${what}: ${text}`, next);
+}
+
+function explainClaim({ state }: ExplainWorld, claim: ClaimRecord): v1.IExplainReply {
+  const { handle, session } = state.claimAsHandle(claim);
+  const { token, shared, timeoutMs, openedMs } = claim;
+  const what = `Handle ${shortId(handle.id)} is the named lock ${fileName(handle.share, handle.path)} of client ${session.clientName || "(unnamed)"}`;
+  const text =
+    token === 0
+      ? "it waits for its turn."
+      : `it is held ${shared ? "shared" : "exclusively"} with token ${token}, and ends ${span(timeoutMs)} after its last renewal.`;
+  return reply([step(0, openedMs, "asked for")], `${what}: ${text}`, "holdfast locks");
 }
 
 function goneHandle(world: ExplainWorld, idHex: string): v1.IExplainReply {

@@ -6,7 +6,7 @@ import { parseDuration, usageError, type CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { type Ending, runGuarded } from "../lock/guarded.js";
 import { inheritedDescriptors, isUnderNohup } from "../lock/inheritance.js";
-import { lockPath } from "../../wire/named-locks.js";
+import { lockPath, parseLockName } from "../../wire/named-locks.js";
 import { quoted } from "../../wire/shell.js";
 import { millisecondsOf } from "../../wire/typed-values.js";
 
@@ -89,10 +89,10 @@ function durationOf(text: string | undefined, flag: string): number | undefined 
 
 /** The name as the library takes it. */
 function targetOf(name: string, share: string | undefined): string {
-  if (/^[^:/]+:/.test(name)) return name;
+  if (parseLockName(name)?.name !== name || share === undefined) return name;
   if (name.includes("/"))
-    throw usageError(`${name} is not a valid lock name`, "omit the slashes, or name a file: share:/path");
-  return share === undefined ? name : `${share}:/${lockPath(name)}`;
+    throw usageError(`with --share, ${name} is not a valid lock name`, "omit the slashes, or omit --share");
+  return `${share}:/${lockPath(name)}`;
 }
 
 interface Wanted {

@@ -27,10 +27,7 @@ export function addLock(program: Command): void {
     .option("--min-hold <duration>", "keep the lock for at least so long, also if the command ends sooner")
     .option("--shared", "take a shared lock")
     .option("--life <duration>", "how long the lock survives without a keepalive", "30s")
-    .option(
-      "--share <name>",
-      "share whose .locks directory holds the lock file (default: where the cluster keeps named locks)",
-    )
+    .option("--share <name>", "take this share's lock of that name, which is another than the cluster's")
     .action(
       action<[string, string[], LockCommandOptions]>(async (context, name, command, o) =>
         (await import("../commands/lock.js")).lockAndRun(context, name, command, o),

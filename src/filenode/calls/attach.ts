@@ -3,7 +3,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { checkVersion } from "../../wire/file-protocol.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
-import { BUILT_IN_SHARE } from "../../wire/named-locks.js";
+import { BUILT_IN_SHARE, OUTDATED_LOCKER } from "../../wire/named-locks.js";
 import type { PeerInfo } from "../api.js";
 import type { NodeCore } from "../core.js";
 import { listedShares } from "../resolve.js";
@@ -178,12 +178,13 @@ async function notHere(core: NodeCore, id: number): Promise<never> {
   });
 }
 
-/** Where named locks live. Until the cluster has recorded that, it is the first share by name, as for release 0.4.0. */
+/** Where the files of named locks are, below cluster version 14. Until the cluster has recorded that, it is the first share by name, as for release 0.4.0. */
 export function lockShareFor(
   core: NodeCore,
   session: OwnedSession,
   { ingress }: Pick<PeerInfo, "ingress">,
 ): string {
+  if (core.has("locksByName")) throw HoldfastError.fromDetail(OUTDATED_LOCKER);
   const { lockShare } = core.options.cluster();
   if (core.findVfs(lockShare) !== undefined) return lockShare;
   const [first] = listedShares(core, core.identityOf(session), ingress).sort();
@@ -223,6 +224,7 @@ export async function sessionInfo(
     connection: record.connection ?? 0,
     channels: session.channels.size,
     takesPuts,
+    locksByName: core.has("locksByName"),
     clusterUid: cluster?.uid ?? "",
   };
 }

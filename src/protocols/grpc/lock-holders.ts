@@ -1,195 +1,137 @@
-// A holder of the Locks service is a session with one handle, whose ids follow from principal, name and holder. Each call connects
-// that session at the node that was asked, and disconnects it at its end. So no node keeps anything of a holder, and the lock
-// ends as that of any absent client does: at its timeout, in the log.
+// The Locks service. No node keeps anything of a holder between its calls.
 
-import { createHash } from "node:crypto";
-import type { FileChannel, FileNode, PeerInfo } from "../../filenode/api.js";
+import { within } from "../../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import { FILE_PROTOCOL_VERSION } from "../../wire/file-protocol.js";
-import { isUnavailable } from "../../wire/grpc-errors.js";
 import type { v1 } from "../../wire/index.js";
-import { limits } from "../../wire/limits.js";
-import { LOCKED_BYTE, LOCKS_DIRECTORY, lockOpen, lockPath, validMsOf } from "../../wire/named-locks.js";
-import { utf8Bytes } from "../../wire/text.js";
+import { type LockChannel, parseLockName, validMsOf } from "../../wire/named-locks.js";
+import * as onFiles from "./lock-file-holders.js";
+import type { HolderCall } from "./lock-file-holders.js";
 
-/** A call of the Locks service. */
-export interface HolderCall {
-  readonly node: FileNode;
-  readonly peer: PeerInfo;
-  /** Aborts when the caller has gone. */
-  readonly signal: AbortSignal;
-}
+export type { HolderCall };
 
-/** A repeat gets the stored response of the lock, and so its token. */
-const LOCK_REQUEST = { slot: 0, sequence: 1 };
+/** A node renews a waiter at least this often, and so notices that it has no leader. */
+const WAITER_RENEWAL_MS_MAX = 2_000;
+const RENEWALS_PER_TIMEOUT = 3;
 
-const { LOCK_NOT_GRANTED, NOT_READY, UNKNOWN_SESSION, OBJECT_NAME_NOT_FOUND } = ErrorCode;
-
-export function acquire(call: HolderCall, request: v1.IAcquireRequest): Promise<v1.IAcquireReply> {
-  return asHolder(call, request, async (holder) => {
-    const timeoutMs = checkedTimeout(request.timeoutMs);
-    if (!(await holder.resume())) await holder.openSession(timeoutMs);
-    const before = await holder.reconnect();
+export async function acquire(call: HolderCall, request: v1.IAcquireRequest): Promise<v1.IAcquireReply> {
+  if (usesLockFile(call, request)) {
     try {
-      const handle = before?.handle ?? (await holder.open(timeoutMs));
-      return { token: await holder.lock(handle ?? null, request) };
+      return await onFiles.acquire(call, request);
     } catch (thrown) {
-      const error = HoldfastError.from(thrown);
-      // A late copy of the call must not take the lock from a holder that has got it.
-      if (isUnavailable(error.code) || before?.locks?.length) throw error;
-      // Only the end of the session makes the error definite.
-      await holder.closeSession();
-      if (error.code !== ErrorCode.DEADLINE_EXCEEDED && error.code !== LOCK_NOT_GRANTED) throw error;
-      throw new HoldfastError(LOCK_NOT_GRANTED, `lock ${request.name} is held by another client`, {
-        next: "holdfast locks shows the holder",
-      });
+      // The cluster has reached version 14 meanwhile.
+      if (HoldfastError.from(thrown).code !== ErrorCode.NOT_SUPPORTED) throw thrown;
     }
-  });
-}
-
-export function renew(call: HolderCall, request: v1.IRenewRequest): Promise<v1.IRenewReply> {
-  return asHolder(call, request, async (holder) => {
-    const open = (await holder.resume()) ? await holder.reconnect() : null;
-    if (open?.locks?.length) return { validMs: Math.floor(validMsOf(open.timeoutMs ?? 0)) };
-    throw new HoldfastError(ErrorCode.UNKNOWN_HANDLE, `this holder does not have lock ${request.name}`, {
-      next: "stop, and acquire it again as a new holder",
-    });
-  });
-}
-
-export function release(call: HolderCall, request: v1.IReleaseRequest): Promise<v1.IReleaseReply> {
-  return asHolder(call, request, async (holder) => {
-    if (await holder.resume()) await holder.closeSession();
-    return {};
-  });
-}
-
-/** What a repeat of the call itself, a transfer or a failover may cause. The caller gets them as UNAVAILABLE. */
-const OVERTAKEN: ReadonlySet<ErrorCode> = new Set([
-  ErrorCode.CANCELLED,
-  ErrorCode.STALE_EPOCH,
-  ErrorCode.FILE_CLOSED,
-  ErrorCode.OVERLOADED,
-  UNKNOWN_SESSION,
-]);
-
-async function asHolder<Reply>(
-  call: HolderCall,
-  request: v1.IRenewRequest,
-  work: (holder: Holder) => Promise<Reply>,
-): Promise<Reply> {
-  const holder = new Holder(call, request.name ?? "", request.holder ?? "");
-  // The disconnect takes a waiter out of the queue.
-  const disconnect = () => holder.channel.close();
-  call.signal.addEventListener("abort", disconnect);
+  }
+  const waiter = new Waiter(call, request);
   try {
-    return await work(holder);
-  } catch (thrown) {
-    const error = HoldfastError.from(thrown);
-    throw OVERTAKEN.has(error.code) ? new HoldfastError(NOT_READY, error.message) : error;
+    return { token: await waiter.token().catch(asUnavailable) };
   } finally {
-    disconnect();
+    waiter.close();
   }
 }
 
-class Holder {
-  readonly channel: FileChannel;
-  private readonly path: string;
-  private readonly sessionId: number;
-  private readonly clientGuid: Uint8Array;
-  private readonly handleId: Uint8Array;
-  private nextId = 1;
+export async function renew(call: HolderCall, request: v1.IRenewRequest): Promise<v1.IRenewReply> {
+  if (usesLockFile(call, request)) {
+    const renewed = await onFiles.renew(call, request);
+    if (renewed !== null) return renewed;
+    // A node that lagged behind the log has caught up by now.
+    if (usesLockFile(call, request)) throw notHeld(request);
+  }
+  const [status] = await onChannel(call, (channel) => channel.renew([request]));
+  if (status?.expiring)
+    throw new HoldfastError(ErrorCode.NOT_READY, `lock ${request.name} is about to expire`);
+  if (!status?.token || (request.token && request.token !== status.token)) throw notHeld(request);
+  return { validMs: Math.floor(validMsOf(status.timeoutMs ?? 0)) };
+}
+
+export async function release(call: HolderCall, request: v1.IReleaseRequest): Promise<v1.IReleaseReply> {
+  if (usesLockFile(call, request)) await onFiles.release(call, request);
+  if (!usesLockFile(call, request)) await onChannel(call, (channel) => channel.release(request));
+  return {};
+}
+
+function usesLockFile({ node, peer }: HolderCall, holder: v1.ILockHolder): boolean {
+  parseLockName(holder.name ?? "");
+  return node.locks.usesLockFile(peer.principal, holder);
+}
+
+function notHeld({ name }: v1.IRenewRequest): HoldfastError {
+  return new HoldfastError(ErrorCode.UNKNOWN_HANDLE, `this holder does not have lock ${name}`, {
+    next: "stop, and acquire it again as a new holder",
+  });
+}
+
+function onChannel<T>({ node, peer }: HolderCall, work: (channel: LockChannel) => Promise<T>): Promise<T> {
+  const channel = node.locks.connect(peer, () => {});
+  return work(channel)
+    .catch(asUnavailable)
+    .finally(() => channel.close());
+}
+
+/** gRPC's own retry covers UNAVAILABLE alone. */
+function asUnavailable(thrown: unknown): never {
+  const { code, message, extras } = HoldfastError.from(thrown);
+  const passes = code === ErrorCode.OVERLOADED || code === ErrorCode.DEADLINE_EXCEEDED;
+  throw passes ? new HoldfastError(ErrorCode.NOT_READY, message, extras) : thrown;
+}
+
+/** One Acquire. While it waits, this node renews its claim. */
+class Waiter {
+  private readonly channel: LockChannel;
+  private notice: v1.ILockNotice | null = null;
+  private wake = () => {};
 
   constructor(
-    { node, peer }: HolderCall,
-    name: string,
-    private readonly holder: string,
+    private readonly call: HolderCall,
+    private readonly request: v1.IAcquireRequest,
   ) {
-    this.path = lockPath(name);
-    if (holder === "" || utf8Bytes(holder) > limits.labelBytesMax)
-      throw new HoldfastError(
-        ErrorCode.INVALID_ARGUMENT,
-        `holder must have 1 to ${limits.labelBytesMax} bytes`,
-        {
-          next: "draw a random id, such as a UUID",
-        },
-      );
-    const digest = createHash("sha512")
-      .update(JSON.stringify([peer.principal, name, holder]))
-      .digest();
-    this.sessionId = 2 ** 52 + Number(digest.readBigUInt64BE(0) >> 12n);
-    this.clientGuid = digest.subarray(16, 32);
-    this.handleId = digest.subarray(32, 48);
-    this.channel = node.connect({ ...peer, singleCalls: true, oneLock: true }, () => {});
-  }
-
-  /** False: it has no session. */
-  async resume(): Promise<boolean> {
-    const { sessionId, clientGuid } = this;
-    const context = { sessionId, clientGuid, protocolVersion: FILE_PROTOCOL_VERSION };
-    return (await this.unless(UNKNOWN_SESSION, { attach: { resume: { context } } })) !== null;
-  }
-
-  async openSession(timeoutMs: number): Promise<void> {
-    const { sessionId, clientGuid } = this;
-    // Everybody sees the name, and the whole id would let them release the lock.
-    const clientName = `holder ${this.holder.slice(0, Math.min(8, this.holder.length >> 1)).toWellFormed()}...`;
-    const open = { sessionId, clientGuid, clientName, timeoutMs, oneAddress: true };
-    const attach = { open: { ...open, protocolVersion: FILE_PROTOCOL_VERSION } };
-    if ((await this.unless(ErrorCode.INVALID_ARGUMENT, { attach })) === null)
-      throw new HoldfastError(NOT_READY, "a repeat of this call has opened its session");
-  }
-
-  async closeSession(): Promise<void> {
-    await this.ask({ closeSession: {} });
-  }
-
-  /** Null: it has no handle. */
-  async reconnect(): Promise<v1.IOpenReply | null> {
-    const reconnect = { handleId: this.handleId, createGuid: this.handleId, persistent: true };
-    return (await this.unless(OBJECT_NAME_NOT_FOUND, { reconnect }))?.open ?? null;
-  }
-
-  async open(timeoutMs: number): Promise<v1.IHandleId | null | undefined> {
-    const share = (await this.ask({ ping: { lockShare: true } })).done?.lockShare ?? "";
-    const { handleId } = this;
-    const open = { ...lockOpen(share, this.path, true), handleId, createGuid: handleId, timeoutMs };
-    const opened = await this.unless(ErrorCode.OBJECT_PATH_NOT_FOUND, { open });
-    if (opened !== null) return opened.open?.handle;
-    await this.unless(ErrorCode.OBJECT_NAME_COLLISION, { makeDirectory: { share, path: LOCKS_DIRECTORY } });
-    return (await this.ask({ open })).open?.handle;
-  }
-
-  async lock(handle: v1.IHandleId | null, { shared, waitMs }: v1.IAcquireRequest): Promise<number> {
-    const elements = [{ ...LOCKED_BYTE, exclusive: !shared, failImmediately: waitMs === 0 }];
-    const request = {
-      context: { request: LOCK_REQUEST },
-      deadlineMs: waitMs ?? 0,
-      lock: { handle, elements },
-    };
-    return (await this.ask(request)).lock?.revision ?? 0;
-  }
-
-  private async ask(request: v1.IFileRequest): Promise<v1.IFileResponse> {
-    const response = await this.channel.call({ ...request, id: this.nextId++ });
-    if (response.error) throw HoldfastError.fromDetail(response.error);
-    return response;
-  }
-
-  private unless(code: ErrorCode, request: v1.IFileRequest): Promise<v1.IFileResponse | null> {
-    return this.ask(request).catch((thrown: unknown) => {
-      if (HoldfastError.from(thrown).code === code) return null;
-      throw thrown;
+    this.channel = call.node.locks.connect(call.peer, (notice) => {
+      if (!notice.holder) return;
+      this.notice = notice;
+      this.wake();
     });
   }
-}
 
-function checkedTimeout(asked: number | null | undefined): number {
-  const [min, max] = [limits.sessionTimeoutMsMin, limits.sessionTimeoutMsMax];
-  const timeoutMs = asked || limits.sessionTimeoutMsDefault;
-  if (timeoutMs >= min && timeoutMs <= max) return timeoutMs;
-  throw new HoldfastError(
-    ErrorCode.INVALID_ARGUMENT,
-    `timeout_ms is ${timeoutMs}, and must be from ${min} to ${max}`,
-  );
+  async token(): Promise<number> {
+    const { clock } = this.call.runtime;
+    const { name = null, holder = null, timeoutMs = null, shared = null, waitMs } = this.request;
+    const untilMs = clock.monotonicMs() + (waitMs ?? Infinity);
+    for (;;) {
+      if (this.call.signal.aborted) throw new HoldfastError(ErrorCode.NOT_READY, "the caller has gone");
+      // The last request does not wait, so the log decides between a grant and the end of the wait.
+      const waits = clock.monotonicMs() < untilMs;
+      this.notice = null;
+      const status = await this.channel.acquire({ name, holder, timeoutMs, shared, waits });
+      const token = status.waits ? await this.inQueue(status.timeoutMs ?? 0, untilMs) : status.token;
+      if (token) return token;
+    }
+  }
+
+  close(): void {
+    this.channel.close();
+  }
+
+  /** Zero: the wait is over without a grant, or the claim has lost its place. */
+  private async inQueue(timeoutMs: number, untilMs: number): Promise<number> {
+    const { signal, runtime } = this.call;
+    const everyMs = Math.min(timeoutMs / RENEWALS_PER_TIMEOUT, WAITER_RENEWAL_MS_MAX);
+    const ended = new Promise<number>((resolve) => {
+      this.wake = () => resolve(this.notice?.token ?? 0);
+      if (this.notice !== null || signal.aborted) this.wake();
+    });
+    signal.addEventListener("abort", this.wake);
+    try {
+      for (;;) {
+        const leftMs = untilMs - runtime.clock.monotonicMs();
+        if (leftMs <= 0) return 0;
+        const token = await within(runtime.scheduler, Math.ceil(Math.min(everyMs, leftMs)), ended);
+        if (token !== "late") return token;
+        if (leftMs <= everyMs) continue;
+        const [status] = await this.channel.renew([this.request]);
+        if (!status?.waits) return status?.token ?? 0;
+      }
+    } finally {
+      signal.removeEventListener("abort", this.wake);
+    }
+  }
 }

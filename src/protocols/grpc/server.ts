@@ -127,7 +127,10 @@ export function fileServiceHandlers(parts: FileServiceParts): {
     (call: ServerUnaryCall<Request, Reply>, callback: sendUnaryData<Reply>): void => {
       const gone = new AbortController();
       call.on("cancelled", () => gone.abort());
-      run({ node: parts.node, peer: peerOf(call), signal: gone.signal }, call.request).then(
+      run(
+        { node: parts.node, peer: peerOf(call), signal: gone.signal, runtime: parts.runtime },
+        call.request,
+      ).then(
         (reply) => callback(null, reply),
         (error: unknown) => callback(toServiceError(error)),
       );

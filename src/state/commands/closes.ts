@@ -15,6 +15,7 @@ import { enterHandle, enterSession, unknownHandle } from "../steps/fence.js";
 import { forget, isWanted, NOT_RECLAIMED } from "../steps/forgotten.js";
 import { closeIdentity } from "../steps/identity.js";
 import { outliveHandle, watchDeadline } from "../steps/new-handle.js";
+import { takeAway } from "../steps/named-locks.js";
 import { mayRun } from "../steps/ownership.js";
 import { openSequenceProblem } from "../steps/posix-opens.js";
 import { releaseSole } from "../steps/sole.js";
@@ -237,6 +238,10 @@ export function forceClose(tx: Tx, command: Decoded<v1.IForceClose>): v1.IComman
   const problem = reasonProblem(command);
   if (problem !== null) return problem;
   const id = idOf(command.handleId);
+  const by = command.requestedBy ? ` by ${command.requestedBy}` : "";
+  const text = `closed${by}${command.reason ? `: ${command.reason}` : ""}`;
+  const claim = tx.store.namedLocks.claims.get(id);
+  if (claim !== undefined) return { handle: takeAway(tx, claim, text) };
   const handle = tx.store.handles.byId.get(id);
   if (handle === undefined) return fail(ErrorCode.UNKNOWN_HANDLE, `no handle ${shortHex(id)} is known`);
   if (!handle.isInPlace || (!handle.isOpen && handle.pendingId === 0))
@@ -248,8 +253,6 @@ export function forceClose(tx: Tx, command: Decoded<v1.IForceClose>): v1.IComman
     return fail(ErrorCode.NOT_READY, `effect ${running.r.id} of the handle is under way`, {
       retryAfterMs: 50,
     });
-  const by = command.requestedBy ? ` by ${command.requestedBy}` : "";
-  const text = `closed${by}${command.reason ? `: ${command.reason}` : ""}`;
   if (command.whenIdle && handle.isOpen && handle.isConnected && mayRun(tx, handle.session)) {
     tx.emitHandle(EventKind.handleClosing, handle.ownerNode, handle, text);
     return fail(ErrorCode.NOT_READY, `${handle.ownerNode} ends what runs on the handle`, {

@@ -12,6 +12,7 @@ import {
   supersedeParked,
   unlock,
 } from "../steps/locking.js";
+import { lockFileProblem } from "../steps/lock-files.js";
 import { onHandleOnce } from "../steps/on-handle.js";
 import { finishPending } from "../steps/parking.js";
 import { posixLockProblem } from "../steps/posix-locks.js";
@@ -47,6 +48,8 @@ function lockOnce(
   const problem = lockProblem(handle, elements) ?? posixLockProblem(tx, handle, command);
   if (problem !== null) return problem;
   if (checkLockSequence(tx, handle, command)) return lockResult(tx, handle, command, true);
+  const outdated = lockFileProblem(tx, handle, elements);
+  if (outdated !== null) return outdated;
   supersedeParked(tx, handle, command);
   if (elements[0]?.unlock) return unlock(tx, handle, command);
   return attemptLock(tx, { session, handle, command, digest, parked: null });

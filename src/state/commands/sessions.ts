@@ -9,7 +9,7 @@ import { endSession } from "../steps/closing.js";
 import { closeFragile } from "../steps/disconnecting.js";
 import { closesLater, type BulkClose, BULK_CLOSES } from "../steps/bulk-close.js";
 import { enterSession, checkNode } from "../steps/fence.js";
-import { endLockWaits } from "../steps/named-locks.js";
+import { endLockWaits } from "../steps/lock-files.js";
 import { markDisconnected, mayRun, moveSession, noteReturn } from "../steps/ownership.js";
 import { inheritPause, noteExpiry } from "../steps/pauses.js";
 import { finishPending } from "../steps/parking.js";

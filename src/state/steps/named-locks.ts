@@ -1,64 +1,82 @@
-// Named locks are locks on files of one share, which the cluster records at the first open (semantics.md F11).
+// Who gets a named lock, and what remains of a holder (semantics.md F11).
 
-import { decodeCommand, type Decoded } from "../../wire/decoded.js";
-import { ErrorCode } from "../../wire/errors.js";
-import type { v1 } from "../../wire/index.js";
-import { BUILT_IN_SHARE, LOCKS_DIRECTORY } from "../../wire/named-locks.js";
-import { idOf } from "../ids.js";
+import { limits } from "../../wire/limits.js";
+import type { LockName } from "../../wire/named-locks.js";
+import { EventKind } from "../events.js";
+import type { Id } from "../ids.js";
+import type { Store } from "../store.js";
+import type { HandleRecord } from "../tables/handle-row.js";
+import { type ClaimRow, EndedHolderRow, type NamedLock } from "../tables/named-locks.js";
 import type { SessionRow } from "../tables/sessions.js";
-import { fail, type Tx } from "../tx.js";
-import type { Problem } from "../validate.js";
-import { finishPending } from "./parking.js";
+import type { Tx } from "../tx.js";
+import { handleOfClaim, sessionOfClaim } from "./claim-records.js";
+import { isLockedByFile } from "./lock-files.js";
 
-export function isForLocksOnly(tx: Tx, command: Decoded<v1.IOpenHandle>): boolean {
-  return command.locksOnly && tx.has("namedLocks");
+/** The claim's timeout begins again, and an expiry that was proposed before is void. */
+export function touchClaim(tx: Tx, claim: ClaimRow): void {
+  claim.r.changedMs = tx.nowMs;
+  claim.r.changedRevision = tx.revision;
+  tx.store.touch(claim);
 }
 
-export function isNamedLock(tx: Tx, command: Decoded<v1.IOpenHandle>): boolean {
-  return command.namedLock && isForLocksOnly(tx, command);
+/** Grants the lock to the first waiters, as far as it admits them. `asking`: the claim whose caller gets this command's result. */
+export function grantNext(tx: Tx, { share, name }: LockName, asking?: ClaimRow): void {
+  const { namedLocks, cluster } = tx.store;
+  const lock = namedLocks.lockOf(share, name);
+  if (lock === undefined || nextOf(lock) === undefined || isLockedByFile(tx, share, name)) return;
+  for (let claim = nextOf(lock); claim !== undefined; claim = nextOf(lock)) {
+    namedLocks.grantFirst(lock, tx.revision + cluster.r.tokenOffset);
+    touchClaim(tx, claim);
+    if (claim !== asking) tellWaiter(tx, claim, "a waiter has got its named lock");
+  }
 }
 
-/** Records the share of a named lock, or rejects the open if the locks live elsewhere. */
-export function settleLockShare(tx: Tx, command: Decoded<v1.IOpenHandle>): Problem {
-  const { cluster, nodes } = tx.store;
-  const recorded = cluster.r.lockShare;
-  if (!isNamedLock(tx, command) || command.share === recorded) return null;
-  if (recorded !== "" && !isGone(tx, recorded))
-    return fail(
-      ErrorCode.PRECONDITION_FAILED,
-      `named locks live in share ${recorded}, not in ${command.share}`,
-      {
-        next: "ask at a node that serves that share",
-      },
-    );
-  if (command.share === BUILT_IN_SHARE && [...nodes.values()].some(({ r }) => r.shares.length > 0))
-    return fail(ErrorCode.PRECONDITION_FAILED, "named locks live in a share, and this client may use none", {
-      next: "an operator can change that with holdfast shares set, --users and --writers",
-    });
-  cluster.r.lockShare = command.share;
-  tx.store.touch(cluster);
-  return null;
+/** The first waiter, if the holders admit it. */
+function nextOf({ holders, queue }: NamedLock): ClaimRow | undefined {
+  const [first] = queue;
+  const [holder] = holders;
+  return holder === undefined || (holder.r.shared && first?.r.shared) ? first : undefined;
 }
 
-/** The locks may move on only when their share has been removed, and no lock file is open there. */
-function isGone({ store }: Tx, share: string): boolean {
-  if (share === BUILT_IN_SHARE || store.handles.paths.hasBelow(share, LOCKS_DIRECTORY)) return false;
-  const isRemoved = store.share(share)?.definition === "null";
-  return isRemoved || ![...store.nodes.values()].some(({ r }) => r.shares.includes(share));
+export function grantAfterLockFiles(tx: Tx): void {
+  for (let file = tx.lockFiles.shift(); file !== undefined; file = tx.lockFiles.shift()) {
+    grantNext(tx, file);
+    grantNext(tx, { share: "", name: file.name });
+  }
 }
 
-/**
- * The client has left its node. If it has died, a lock that it got now would be lost to all others for its timeout. If not, it asks
- * again. The death of a node ends no wait.
- */
-export function endLockWaits(tx: Tx, session: SessionRow): void {
-  const { pending, handles } = tx.store;
-  if (pending.byId.size === 0) return;
-  for (const waiting of [...pending.ofSession(session.r.id)].sort((a, b) => a.r.id - b.r.id))
-    if (handles.byId.get(idOf(waiting.r.handleId))?.locksOnly && decodeCommand(waiting.r.command).lock)
-      finishPending(
-        tx,
-        waiting,
-        fail(ErrorCode.NOT_READY, `the caller of call ${waiting.r.id} has gone; it may be sent again`),
-      );
+export function tellWaiter(tx: Tx, { r }: ClaimRow, text: string): void {
+  tx.emit(EventKind.lockWaitEnded, r.node, text, { handleId: r.id });
+}
+
+export function removeClaim(tx: Tx, claim: ClaimRow): void {
+  tx.store.namedLocks.remove(claim);
+  tx.store.drop(claim);
+  grantNext(tx, claim.r);
+}
+
+/** A late or repeated request of this holder finds this record instead of a free lock. */
+export function rememberEnd({ store, nowMs }: Tx, id: Id): void {
+  const row = new EndedHolderRow(store.nextHandleNumber(), id, nowMs + limits.endedHolderMs);
+  store.namedLocks.ended.set(id, row);
+  store.touch(row);
+}
+
+/** Ends a claim that its holder has not released, and returns it as operators see it. */
+export function takeAway(
+  tx: Tx,
+  claim: ClaimRow,
+  why: string,
+  kind: EventKind = EventKind.lockClosed,
+): HandleRecord {
+  const handle = handleOfClaim(claim.r, sessionOfClaim(tx.store, claim.r));
+  const { sessionId, id: handleId, share, path } = handle;
+  tx.emit(kind, "", `lock ${share}:/${path} was lost: ${why}`, { sessionId, handleId, handle });
+  rememberEnd(tx, claim.id);
+  removeClaim(tx, claim);
+  return handle;
+}
+
+export function hasNoFiles({ effects }: Store, { r, liveHandles }: SessionRow): boolean {
+  return liveHandles === 0 && r.delegations.length === 0 && r.frozenBy === "" && !effects.sessionHasAny(r.id);
 }

@@ -13,7 +13,7 @@ import { locksBeside } from "../legacy/lock-lists.js";
 import { endsNoLease } from "./breaks.js";
 import { rememberToken } from "./file-tokens.js";
 import { firstLease, grantTo } from "./lease-grants.js";
-import { isForLocksOnly } from "./named-locks.js";
+import { isForLocksOnly } from "./lock-files.js";
 import { barrierOf } from "./write-barriers.js";
 
 /** Reserves the handle: its id and guid are taken from now on, a replay finds it. */

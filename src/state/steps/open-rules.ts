@@ -28,7 +28,7 @@ import {
   waitingText,
 } from "./holders.js";
 import { disturbsLeases, leaseKeyProblem } from "./lease-grants.js";
-import { isForLocksOnly } from "./named-locks.js";
+import { isForLocksOnly } from "./lock-files.js";
 import { changedSince, flushedSince } from "./names.js";
 import { mayAddName } from "./new-names.js";
 import { isNfsDelegation, recallNfsForOpen } from "./nfs-delegations.js";

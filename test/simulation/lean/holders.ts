@@ -1,6 +1,7 @@
 import { connectOver, ErrorCode, HoldfastError, type NamedLock } from "../../../src/client/index.js";
 import { SimClock, SimProcess, Violation } from "../../../src/testing/sim/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
+import { LocksCaller } from "./named-lock-caller.js";
 import { note } from "./node.js";
 import { SECOND_US } from "./outages.js";
 import { whenSpace } from "./space.js";
@@ -17,15 +18,14 @@ export function hasHolders(seed: number): boolean {
 
 interface Holding {
   readonly name: string;
-  readonly lock: NamedLock;
-  /** Its process runs no timer now. */
-  isBlocked: boolean;
-  hasHeard: boolean;
+  readonly token: number;
+  /** Whether its program would act as the holder now. */
+  believes(): boolean;
 }
 
 /**
  * Programs that take turns at one named lock, and act on `lost` alone. Their clocks drift, their event loops block, and they are cut
- * off from all nodes. No two may believe at once that they hold it.
+ * off from all nodes. A third uses the Locks service. No two may believe at once that they hold it.
  */
 export class Holders {
   private readonly holding = new Set<Holding>();
@@ -39,6 +39,7 @@ export class Holders {
 
   start(): void {
     for (const i of [0, 1]) this.world.follow(this.run(`holder ${i + 1}`, FIRST_PLACE + i));
+    this.world.follow(this.runUnary(new LocksCaller(this.world, this.world.sim.seeds.stream("Locks"))));
   }
 
   /** Resolves with the next grant. */
@@ -62,20 +63,22 @@ export class Holders {
       const lock = await whenSpace(world, () => session.lock("leader", { timeoutMs, deadlineMs })).catch(
         unlessLate,
       );
-      if (lock !== null) await this.hold({ name, lock, isBlocked: false, hasHeard: false }, process, place);
+      if (lock !== null) await this.hold(name, lock, process, place);
       await world.pause(prng.exponential(SECOND_US / 2));
     }
   }
 
-  private async hold(holding: Holding, process: SimProcess, place: number): Promise<void> {
+  private async hold(name: string, lock: NamedLock, process: SimProcess, place: number): Promise<void> {
     const { world, prng } = this;
-    const { lock } = holding;
+    let [isBlocked, hasHeard] = [false, false];
+    // A process that is blocked runs no timer, so its first look at the signal counts.
+    const holding = { name, token: lock.token, believes: () => !(isBlocked ? lock.lost.aborted : hasHeard) };
     this.check(holding);
     this.holding.add(holding);
-    lock.lost.addEventListener("abort", () => (holding.hasHeard = true));
+    lock.lost.addEventListener("abort", () => (hasHeard = true));
     const fault = prng.pick(["none", "none", "cut off", "blocked"]);
     const harm = (isHarmed: boolean) => {
-      holding.isBlocked = isHarmed && fault === "blocked";
+      isBlocked = isHarmed && fault === "blocked";
       if (fault === "blocked") process.pause(isHarmed);
       if (fault !== "cut off") return;
       for (const { id } of world.nodes) {
@@ -92,13 +95,38 @@ export class Holders {
     await lock.release();
   }
 
-  private check({ name, lock }: Holding): void {
-    if (lock.token <= this.lastToken)
-      throw new Violation("tokens grow", `${name} got token ${lock.token} after ${this.lastToken}`);
-    this.lastToken = lock.token;
+  /** It follows protocol.md: it renews before it counts on the lock, and sometimes stops renewing. */
+  private async runUnary(caller: LocksCaller): Promise<void> {
+    const { world, prng } = this;
+    for (let turn = 0; ; turn++, await world.pause(prng.exponential(SECOND_US / 2))) {
+      const mine = { name: "leader", holder: `turn ${turn}`, timeoutMs: prng.pick(TIMEOUTS_MS) };
+      const token = await caller.acquire({ ...mine, waitMs: prng.pick([0, 300, 2_000]) });
+      let untilUs = token === 0 ? 0 : await caller.renew({ ...mine, token });
+      const holding = { name: "the caller of Locks", token, believes: () => world.sim.nowUs < untilUs };
+      if (holding.believes()) {
+        this.check(holding);
+        this.holding.add(holding);
+        world.sim.tally.situation("named lock held through Locks");
+        while (holding.believes() && prng.chance(0.6)) {
+          await world.pause(prng.below(prng.chance(0.8) ? SECOND_US / 3 : 5 * SECOND_US));
+          const renewedUs = await caller.renew({ ...mine, token });
+          if (renewedUs > world.sim.nowUs && token !== this.lastToken)
+            throw new Violation("renewed without a break", `token ${token} after ${this.lastToken}`);
+          untilUs = Math.max(untilUs, renewedUs);
+        }
+        this.holding.delete(holding);
+      }
+      await caller.release(mine);
+    }
+  }
+
+  private check({ name, token }: Holding): void {
+    if (token <= this.lastToken)
+      throw new Violation("tokens grow", `${name} got token ${token} after ${this.lastToken}`);
+    this.lastToken = token;
     this.grants += 1;
     for (const other of this.holding) {
-      if (!(other.isBlocked ? other.lock.lost.aborted : other.hasHeard))
+      if (other.believes())
         throw new Violation(
           "one holder",
           `${name} got the lock, and ${other.name} has not been told that it is lost`,

@@ -43,6 +43,8 @@ function traceLog(world: LeanWorld, node: string): Log {
 /** A node with the default options, the SMB and NFS servers, and a graceful stop. */
 export class LeanNode extends ClusterNode {
   declare disk: JournalDisk;
+  /** Of the latest process. */
+  fileNode: FileNodeImpl | null = null;
   private remounts: Remounts | null = null;
   protected override readonly coordinatorConfig = coordinatorTimes(OPTIONS, true);
   protected override readonly fileNodeOptions = { exposures: EXPOSURES };
@@ -68,6 +70,7 @@ export class LeanNode extends ClusterNode {
     lease: LeaseKeeper,
     fileNode: FileNodeImpl,
   ): Promise<void> {
+    this.fileNode = fileNode;
     this.remounts = this.mounts.remountsOf(this, role, lease);
     const [smb, nfs] = [new SimListener(), new SimListener()];
     const protocols = [

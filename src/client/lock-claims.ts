@@ -1,0 +1,294 @@
+import { within } from "../runtime/wait.js";
+import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import type { v1 } from "../wire/index.js";
+import { limits } from "../wire/limits.js";
+import type { SessionEngine } from "./engine.js";
+import { LockLease, LockLeases } from "./lock-lease.js";
+import { LockLink } from "./lock-link.js";
+import type { LockHeld, LockWanted } from "./named-lock.js";
+
+/** A node has a third of the lock's timeout to respond, within these bounds. */
+const ATTEMPT_MS_MIN = 300;
+const ATTEMPT_MS_MAX = 2_500;
+
+/** One holder's claim to a named lock. */
+class Claim {
+  /** Zero until it is granted. */
+  token = 0;
+  /** The cluster has queued it, and tells of its grant on the present stream. */
+  isQueued = false;
+  /** Its wait was given up, or the program has released it. */
+  isOver = false;
+  /** An attempt has ended without a response, so a copy of its request may still be on its way. */
+  isUncertain = false;
+  /** Ends the pause of its wait. */
+  wake = () => {};
+
+  constructor(
+    readonly name: string,
+    readonly holder: string,
+    readonly lease: LockLease,
+  ) {}
+}
+
+/** Takes, renews and releases a session's named locks (semantics.md F11). */
+export class LockClaims {
+  readonly #engine: SessionEngine;
+  readonly #link: LockLink;
+  readonly #leases: LockLeases;
+  /** By holder. */
+  readonly #claims = new Map<string, Claim>();
+  /** What ends each call of `take` that is in flight. */
+  readonly #giveUps = new Set<(error: HoldfastError) => void>();
+  readonly #releases = new Set<Promise<void>>();
+  #holderPrefix = "";
+  #holders = 0;
+  #isRenewing = false;
+  #isClosed = false;
+
+  constructor(engine: SessionEngine) {
+    this.#engine = engine;
+    this.#leases = new LockLeases(engine.runtime, () => void this.#renew());
+    this.#link = new LockLink(engine, {
+      onNotice: (notice) => this.#noticed(notice),
+      onLost: () => {
+        for (const claim of this.#claims.values()) if (claim.isQueued) requeue(claim);
+      },
+    });
+  }
+
+  /** Null: another client holds the lock, and the call was not to wait. */
+  async take(wanted: LockWanted): Promise<LockHeld | null> {
+    for (;;) {
+      if (this.#isClosed) throw sessionClosed();
+      if (wanted.signal?.aborted) throw cancelled(wanted);
+      const claim = this.#newClaim(wanted);
+      try {
+        if (await this.#untilGivenUp(claim, wanted)) {
+          claim.lease.granted();
+          this.#leases.add(claim.lease, () => true);
+          return { token: claim.token, lease: claim.lease, release: () => this.#release(claim) };
+        }
+      } catch (thrown) {
+        const { code } = HoldfastError.from(thrown);
+        if (code === ErrorCode.LOCK_NOT_GRANTED) return null;
+        if (code !== ErrorCode.PRECONDITION_FAILED) throw thrown;
+      } finally {
+        claim.lease.asking = 0;
+      }
+      // The claim was granted, and has ended before this program could use it.
+      void this.#release(claim);
+    }
+  }
+
+  endWaits(): void {
+    this.#isClosed = true;
+    for (const giveUp of this.#giveUps) giveUp(sessionClosed());
+  }
+
+  async releaseAll(deadlineMs: number): Promise<void> {
+    for (const claim of this.#claims.values()) void this.#release(claim);
+    if (this.#releases.size > 0)
+      await within(this.#engine.runtime.scheduler, deadlineMs, Promise.all(this.#releases));
+  }
+
+  /** Says nothing more to the cluster. */
+  stop(): void {
+    this.#link.stop();
+    this.#leases.stop();
+  }
+
+  #newClaim({ name, timeoutMs }: LockWanted): Claim {
+    const { clock, random } = this.#engine.runtime;
+    this.#holderPrefix ||= Buffer.from(random.bytes(limits.guidBytes)).toString("base64url");
+    const holder = `${this.#holderPrefix}.${++this.#holders}`;
+    const claim = new Claim(name, holder, new LockLease(clock, name, timeoutMs));
+    claim.lease.asking = 1;
+    this.#claims.set(holder, claim);
+    return claim;
+  }
+
+  /** A call that is given up ends at once. Its claim is released behind it, so no copy of its request stays granted. */
+  #untilGivenUp(claim: Claim, wanted: LockWanted): Promise<boolean> {
+    const { clock, scheduler } = this.#engine.runtime;
+    const { untilMs, signal } = wanted;
+    return new Promise((resolve, reject) => {
+      const settle = () => {
+        timer?.cancel();
+        signal?.removeEventListener("abort", onAbort);
+        this.#giveUps.delete(giveUp);
+      };
+      const giveUp = (error: HoldfastError) => {
+        settle();
+        void this.#release(claim);
+        reject(error);
+      };
+      const onAbort = () => giveUp(cancelled(wanted));
+      const timer = Number.isFinite(untilMs)
+        ? scheduler.after(Math.max(1, untilMs - clock.monotonicMs()), () => giveUp(this.#tooLate(claim)))
+        : null;
+      signal?.addEventListener("abort", onAbort);
+      this.#giveUps.add(giveUp);
+      this.#acquire(claim, wanted).then(
+        (isHeld) => (settle(), resolve(isHeld)),
+        (thrown: unknown) => {
+          const error = HoldfastError.from(thrown);
+          if (error.code === ErrorCode.LOCK_NOT_GRANTED && !claim.isUncertain) this.#forget(claim);
+          giveUp(error);
+        },
+      );
+    });
+  }
+
+  /** False: the lock is not certain for any time. */
+  async #acquire(claim: Claim, { shared, waits, timeoutMs }: LockWanted): Promise<boolean> {
+    const { info, connection, settings } = this.#engine;
+    const { name, holder, lease } = claim;
+    const acquireNamedLock: v1.IAcquireNamedLock = {
+      name,
+      holder,
+      timeoutMs,
+      shared,
+      waits,
+      sessionId: info?.sessionId ?? 0,
+      clientGuid: connection.clientGuid,
+      closeMyOrphans: settings.identity !== "",
+    };
+    const call = {
+      body: { acquireNamedLock },
+      attemptMs: attemptMsOf(timeoutMs),
+      isWanted: () => !claim.isOver,
+      onFailure: () => (claim.isUncertain = true),
+    };
+    while (claim.token === 0 && !claim.isOver) {
+      if (claim.isQueued) {
+        await new Promise<void>((resolve) => (claim.wake = resolve));
+        continue;
+      }
+      // A notice, or the end of the stream, may come before the response is read.
+      claim.isQueued = true;
+      const responded = await this.#link.call(call);
+      if (responded === null) return false;
+      this.#heard(claim, responded.response.namedLocks?.statuses?.[0] ?? {}, responded.sentAtMs);
+      if (claim.token === 0) this.#leases.add(lease, () => true);
+    }
+    claim.isQueued = false;
+    if (lease.leftMs < timeoutMs / 2) await this.#renewSome([claim]);
+    return lease.leftMs > 0 && !claim.isOver;
+  }
+
+  /** What the cluster said of a claim that this program did not hold when it asked. */
+  #heard(claim: Claim, { token, waits }: v1.ILockStatus, sentAtMs: number): void {
+    // A grant begins the timeout again, so a waiter's renewal counts for the lock too.
+    if (token || waits) claim.lease.confirm(sentAtMs);
+    if (token) claim.token ||= token;
+    if (!waits) requeue(claim);
+  }
+
+  #noticed({ holder, token }: v1.ILockNotice): void {
+    const claim = this.#claims.get(holder ?? "");
+    if (!holder) void this.#renew();
+    if (claim === undefined) return;
+    claim.token ||= token ?? 0;
+    requeue(claim);
+  }
+
+  async #renew(): Promise<void> {
+    if (this.#isRenewing) return;
+    this.#isRenewing = true;
+    const claims = [...this.#claims.values()];
+    const calls: Promise<void>[] = [];
+    while (claims.length > 0) calls.push(this.#renewSome(claims.splice(0, limits.renewalsPerCallMax)));
+    await Promise.allSettled(calls);
+    this.#isRenewing = false;
+  }
+
+  async #renewSome(claims: readonly Claim[]): Promise<void> {
+    const tokens = claims.map(({ token }) => token);
+    const responded = await this.#link.call({
+      body: { renewNamedLocks: { holders: claims.map(({ name, holder }) => ({ name, holder })) } },
+      attemptMs: attemptMsOf(Math.min(...claims.map(({ lease }) => lease.timeoutMs))),
+      isWanted: () => claims.some(({ isOver }) => !isOver),
+    });
+    for (const [i, status] of responded?.response.namedLocks?.statuses?.entries() ?? []) {
+      const [claim, sentAtMs] = [claims[i], responded?.sentAtMs ?? 0];
+      if (claim === undefined || claim.isOver || status.expiring) continue;
+      if (tokens[i] === 0) this.#heard(claim, status, sentAtMs);
+      else if (status.token === claim.token) claim.lease.confirm(sentAtMs);
+      else this.#lose(claim);
+    }
+  }
+
+  #lose(claim: Claim): void {
+    const { lease, name } = claim;
+    lease.check();
+    const text = `lock ${name} was taken away by an operator, or by the next run of this program`;
+    lease.lose(
+      new HoldfastError(ErrorCode.FILE_FORCED_CLOSED, text, { next: "stop, and take the lock again" }),
+    );
+    this.#forget(claim);
+  }
+
+  #forget(claim: Claim): void {
+    claim.isOver = true;
+    claim.lease.ended();
+    claim.wake();
+    this.#claims.delete(claim.holder);
+    this.#leases.remove(claim.lease);
+  }
+
+  /** The request is repeated for as long as the cluster may keep the claim, but the program waits no longer than the lock lasts. */
+  async #release(claim: Claim): Promise<void> {
+    if (claim.isOver) return;
+    const { clock, scheduler } = this.#engine.runtime;
+    const { name, holder, lease } = claim;
+    const waitMs = Math.min(lease.leftMs, this.#engine.settings.deadlineMs);
+    const untilMs = clock.monotonicMs() + lease.timeoutMs;
+    this.#forget(claim);
+    const call = {
+      body: { releaseNamedLock: { name, holder } },
+      attemptMs: attemptMsOf(lease.timeoutMs),
+      isWanted: () => clock.monotonicMs() < untilMs,
+    };
+    const end = () => void this.#releases.delete(released);
+    const released: Promise<void> = this.#link.call(call).then(end, end);
+    this.#releases.add(released);
+    if (waitMs > 0) await within(scheduler, waitMs, released);
+  }
+
+  /** At the deadline, an outage says more than the deadline itself. */
+  #tooLate({ name, lease }: Claim): HoldfastError {
+    const { lastError } = this.#link;
+    const isQueued = lastError === null && lease.leftMs > 0;
+    const why = isQueued
+      ? `while waiting for lock ${name}; holdfast locks shows the holder`
+      : `before the cluster responded for lock ${name}`;
+    const late = new HoldfastError(ErrorCode.DEADLINE_EXCEEDED, `the deadline passed ${why}`);
+    if (isQueued) return late;
+    const [code, reason] = [
+      lastError?.code ?? ErrorCode.DEADLINE_EXCEEDED,
+      lastError ? `: ${lastError.message}` : "",
+    ];
+    return new HoldfastError(code, `${late.message}${reason}`, { ...lastError?.extras, cause: late });
+  }
+}
+
+/** The claim's wait looks again: it has its token, or asks for its place. */
+function requeue(claim: Claim): void {
+  claim.isQueued = false;
+  claim.wake();
+}
+
+function attemptMsOf(timeoutMs: number): number {
+  return Math.min(Math.max(timeoutMs / 3, ATTEMPT_MS_MIN), ATTEMPT_MS_MAX);
+}
+
+function sessionClosed(): HoldfastError {
+  return new HoldfastError(ErrorCode.CANCELLED, "the session was closed");
+}
+
+function cancelled({ name, signal }: LockWanted): HoldfastError {
+  return new HoldfastError(ErrorCode.CANCELLED, `the wait for lock ${name} was aborted`, {
+    cause: signal?.reason,
+  });
+}
