@@ -12,14 +12,16 @@ import { PendingTable } from "./tables/pending.js";
 import {
   ClusterRow,
   clusterRecord,
+  EffectRow,
   type FailoverRow,
   type MemberRow,
   type NodeRow,
   type OperationRow,
   type UserRow,
 } from "./tables/records.js";
-import { KeyTable, type KeyRow } from "./tables/resume-keys.js";
+import { KeyTable, KeyRow } from "./tables/resume-keys.js";
 import { SessionRow, SessionTable } from "./tables/sessions.js";
+import { Usage } from "./usage.js";
 
 /** Version of the record format that a cluster is bootstrapped with; it rises with the cluster's version. */
 export const FORMAT_VERSION = 1;
@@ -29,7 +31,7 @@ export type TimedRow = SessionRow | LeaseRow | KeyRow;
 
 /** All records of the replicated state, with their indexes. */
 export class Store {
-  readonly journal = new Journal();
+  readonly journal = new Journal(new Usage(serverOf));
   readonly deadlines = new Deadlines<TimedRow>();
   cluster = emptyCluster();
   readonly members = new Map<number, MemberRow>();
@@ -101,6 +103,11 @@ export class Store {
   nextFailoverId(): number {
     return this.cluster.r.nextFailoverId++;
   }
+}
+
+function serverOf(row: Row): string {
+  if (row instanceof KeyRow) return row.owner;
+  return row instanceof EffectRow && row.r.key !== "" ? row.r.owner : "";
 }
 
 /** A cluster record as it is before InitCluster. */

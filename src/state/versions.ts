@@ -184,6 +184,8 @@ const FEATURES = {
   storedRejections: 14,
   /** A resume key stays in its group and with its living owner, and can expire. */
   keyLifetimes: 14,
+  /** The record of a foreign file server names its certificate, which several servers may share. */
+  sharedCertificates: 14,
   /** A member's node registers with its lease, which every coordinator then promises, whatever its own setting. */
   registeredLeases: 14,
 } as const;

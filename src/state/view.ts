@@ -38,6 +38,7 @@ import { shareBits } from "./tables/small-fields.js";
 import { type DirectoryUse, TouchedDirectories } from "./touched-directories.js";
 import { TouchedFiles } from "./touched-files.js";
 import { Tx } from "./tx.js";
+import type { StateUsage } from "./usage.js";
 
 /** How much a state holds. */
 export type StateCounts = Readonly<Record<"sessions" | "handles" | "keys" | "locks", number>>;
@@ -51,6 +52,11 @@ export class View {
 
   cluster(): ClusterRecord {
     return this.store.cluster.r;
+  }
+
+  /** As of the last time that the changed records were taken. */
+  usage(): StateUsage {
+    return this.store.journal.usage;
   }
 
   *members(): Iterable<MemberRecord> {

@@ -14,7 +14,7 @@ import {
   reownRest,
   reownSessions,
 } from "../steps/ownership.js";
-import { groupOf } from "../steps/placement.js";
+import { certificateOf, groupOf } from "../steps/placement.js";
 import { beginTakeover, endTakeover, nextSessions, sliceFor } from "../steps/takeover.js";
 import { nodeRecord, NodeRow } from "../tables/records.js";
 import type { SessionRow } from "../tables/sessions.js";
@@ -36,6 +36,8 @@ export function registerNode(tx: Tx, command: Decoded<v1.IRegisterNode>): v1.ICo
   if (tx.store.cluster.r.awaitsDate)
     return fail(ErrorCode.NOT_READY, "the restored cluster has yet to choose its fencing tokens");
   const there = tx.store.nodes.get(name);
+  const taken = there && takenProblem(tx, there.r, given);
+  if (taken) return taken;
   const isDated = given.foreign && command.seenRevision !== 0 && tx.has("keyLifetimes");
   const { forgottenRevision } = tx.store.cluster.r;
   if (isDated && there?.r.incarnation !== incarnation && command.seenRevision < forgottenRevision)
@@ -68,6 +70,16 @@ function groupProblem(tx: Tx, node: NodeRow, given: v1.INodeRecord): Problem {
   });
 }
 
+/** The coordinator has checked that the caller may join the group that it names. So a name changes its certificate only within a group. */
+function takenProblem(tx: Tx, there: v1.INodeRecord, given: v1.INodeRecord): Problem {
+  if (!given.foreign || !tx.has("sharedCertificates") || certificateOf(there) === certificateOf(given))
+    return null;
+  if (there.foreign && groupOf(there) === groupOf(given)) return null;
+  return fail(ErrorCode.ACCESS_DENIED, `${there.name} is the name of another group's server`, {
+    next: "choose another name",
+  });
+}
+
 function nodeProblem(given: v1.INodeRecord): Problem {
   if (!given.incarnation) return fail(ErrorCode.INVALID_ARGUMENT, "a node needs an incarnation above zero");
   for (const [key, value] of Object.entries(given.labels ?? {})) {
@@ -92,6 +104,7 @@ function registerNew(tx: Tx, given: v1.INodeRecord): v1.ICommandResult {
   row.r.takeoverId = 0;
   row.r.fencing = false;
   row.r.keyTakeoverId = 0;
+  row.r.groupRevision = given.foreign && tx.has("sharedCertificates") ? tx.revision : 0;
   nodes.set(row.r.name, row);
   nodeUp(tx, row, given);
   return adopt(tx, row);
@@ -104,7 +117,7 @@ function registerAgain(tx: Tx, node: NodeRow, given: v1.INodeRecord): v1.IComman
       `incarnation ${node.r.incarnation} of node ${node.r.name} was declared down`,
       { next: "start the node again: it registers with a new incarnation" },
     );
-  update(node, given);
+  update(tx, node, given);
   node.r.changedRevision = tx.revision;
   tx.store.touch(node);
   return { node: { ...node.r } };
@@ -122,7 +135,7 @@ function registerSuccessor(tx: Tx, node: NodeRow, given: v1.INodeRecord): v1.ICo
     return fail(ErrorCode.NOT_READY, `node ${node.r.name} registers again once its sessions have moved`);
   const wasUp = node.up;
   endTakeover(tx, node);
-  update(node, given);
+  update(tx, node, given);
   node.r.incarnation = given.incarnation ?? 0;
   nodeUp(tx, node, given);
   const had = tx.store.sessions.ofOwner(node.r.name).size;
@@ -132,7 +145,9 @@ function registerSuccessor(tx: Tx, node: NodeRow, given: v1.INodeRecord): v1.ICo
   return adopt(tx, node);
 }
 
-function update(node: NodeRow, given: v1.INodeRecord): void {
+function update(tx: Tx, node: NodeRow, given: v1.INodeRecord): void {
+  if (given.foreign && groupOf(given) !== groupOf(node.r) && tx.has("sharedCertificates"))
+    node.r.groupRevision = tx.revision;
   const fresh = nodeRecord(given);
   node.r.grpcAddress = fresh.grpcAddress;
   node.r.httpAddress = fresh.httpAddress;
@@ -148,6 +163,7 @@ function nodeUp(tx: Tx, node: NodeRow, given: v1.INodeRecord): void {
   node.r.leaseMs = chooses || tx.has("registeredLeases") ? (given.leaseMs ?? 0) : 0;
   node.r.handsOverKeys = chooses && given.handsOverKeys === true;
   node.r.keySequence = 0;
+  node.r.certificate = tx.has("sharedCertificates") ? (given.certificate ?? "") : "";
   node.r.dated = given.dated === true;
   node.r.status = v1.NodeStatus.NODE_UP;
   node.r.leaseEpoch = tx.has("leaseEpochs") ? tx.revision : 0;

@@ -1,6 +1,7 @@
 /** The two ways in which a resume key leaves its owner. */
 import type { v1 } from "../../wire/index.js";
 import { EventKind } from "../events.js";
+import { EMPTY } from "../ids.js";
 import type { Store } from "../store.js";
 import type { NodeRow } from "../tables/records.js";
 import type { KeyRow } from "../tables/resume-keys.js";
@@ -59,6 +60,8 @@ export function removeKey(tx: Tx, key: KeyRow, kind: EventKind, text: string): v
   retireKeyEpoch(tx, key.epoch);
   tx.store.keys.remove(key);
   tx.store.drop(key);
+  // The queue of deadlines may keep the row for a while.
+  key.state = EMPTY;
   tx.emit(kind, "", text, keyEvent(tx, key));
 }
 
