@@ -4,6 +4,8 @@ import { existsSync, lstatSync, mkdtempSync, readFileSync, realpathSync, renameS
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { Control } from "../../src/acl/descriptor.js";
+import { encodeNtacl } from "../../src/acl/ntacl.js";
 import { type CliContext, makeContext } from "../../src/cli/context.js";
 import { restoreFile } from "../../src/cli/files/as-operator.js";
 import { importBackup } from "../../src/cli/import/backup.js";
@@ -122,6 +124,20 @@ for (const protection of ["modes", "acls"] as const)
       }
     });
 
+    it("gives a file that was closed and renamed no access back", async () => {
+      const closed = { control: Control.PROTECTED, owner: null, group: null, dacl: [] };
+      await closing(await openShare({ path: share }, realRandom), async (vfs) => {
+        const { uid = 0, gid = 0 } = (await vfs.stat("anna/notes", { posix: true }))?.posix ?? {};
+        const labels = { uid, gid, mode: 0 };
+        await vfs.setAttributes("anna/notes", { labels, descriptor: encodeNtacl(closed) });
+      });
+      sh("mv home/anna/notes home/anna/thesis/notes-2026");
+      sh("holdfast import backup --from snapshot --into home --apply anna/notes");
+      const readers = (line?: string) => grantsIn(line).filter((grant) => !grant.endsWith("delete"));
+      assert.notDeepEqual(readers(original["anna/notes"]), []);
+      assert.deepEqual(readers((await survey(share, protection))["anna/notes"]), []);
+    });
+
     if (protection === "modes")
       it("restores a single link from the snapshot, follows none, and replaces nothing", async () => {
         const restore = (words: string) =>
@@ -143,7 +159,7 @@ for (const protection of ["modes", "acls"] as const)
 for (const protection of ["modes", "acls"] as const)
   describe(`a restore after random changes of ${protection} (SEED=${seed})`, function () {
     this.timeout(240_000);
-    const WAYS = ["command", "console", "import", "renamed", "forced"] as const;
+    const WAYS = ["command", "console", "import", "forced"] as const;
     const SNAPSHOT = "2026-01-31-23-00-00";
     let node: OneNode;
     let context: CliContext;
@@ -163,8 +179,7 @@ for (const protection of ["modes", "acls"] as const)
       const after = await survey(stored(share), protection);
       const restored = Object.keys(after).filter((path) => inodes.get(path) !== inodeOf(path));
       // Another seed may give the top directory to another user, and then the import has to reject every path.
-      if (seed === 1 || !["import", "renamed"].includes(share))
-        assert.notEqual(restored.length, 0, "nothing was restored");
+      if (seed === 1 || share !== "import") assert.notEqual(restored.length, 0, "nothing was restored");
       return restored.flatMap((path) => {
         const [then, now] = [grantsIn(old[path]), grantsIn(present[path])];
         // The right to delete also comes from the directory, which a restore leaves as it is. With ACLs it reaches the streams of
@@ -239,25 +254,6 @@ for (const protection of ["modes", "acls"] as const)
         }
       };
       assert.deepEqual(await gainsBy("import", restoreAll), []);
-    });
-
-    it("by the import gives a file that was renamed no more than it allows now", async () => {
-      const from = stored("snapshots/renamed", SNAPSHOT);
-      const into = stored("renamed");
-      const moved = Object.keys(old).filter((path) => {
-        const stats = path.endsWith(".file") && lstatSync(join(into, path), { throwIfNoEntry: false });
-        return stats && stats.size > 0 && old[path] !== present[path];
-      });
-      const restoreAll = async () => {
-        for (const path of moved) {
-          renameSync(join(into, path), join(into, `${path}.new`));
-          await importBackup(context, path, { from, into, apply: true }).catch((error: Error) => {
-            assert.match(error.message, /lets more users in/);
-            renameSync(join(into, `${path}.new`), join(into, path));
-          });
-        }
-      };
-      assert.deepEqual(await gainsBy("renamed", restoreAll), []);
     });
 
     // Otherwise the changes would prove nothing. Another seed may happen to take no access away.
