@@ -35,6 +35,12 @@ export const optionsSchema = z.strictObject({
     2 * GIB,
     "Uncommitted log entries. Beyond this, calls are rejected as overloaded.",
   ),
+  stateBytesMax: int(
+    0,
+    0,
+    1024 * GIB,
+    "The [budget of the replicated state](../operating/sizing.md#the-states-budget). The smallest among the members counts. 0 derives it from the node's heap.",
+  ),
   logEntriesKept: int(
     20_000,
     100,

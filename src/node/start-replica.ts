@@ -11,6 +11,7 @@ import type { NodeConfig } from "./config.js";
 import type { NodeExitError } from "../runtime/exit-codes.js";
 import { settingsOf } from "./shares/share-settings.js";
 import { build } from "../runtime/version.js";
+import { defaultStateBudget } from "./state-budget.js";
 import { loadExit, rejectedExit, replicaExit } from "./storage-exits.js";
 
 /** A running replica and the handlers of its peer links. */
@@ -41,6 +42,7 @@ function replicaConfig(config: NodeConfig, raftId: number): ReplicaConfig {
     heartbeatTicks: options.heartbeatTicks,
     proposeTimeoutMs: options.proposalTimeoutMs,
     uncommittedBytesMax: options.uncommittedBytesMax,
+    stateBytesMax: options.stateBytesMax || defaultStateBudget(),
     appendBytesMax: Math.min(options.appendBytesMax, APPEND_BYTES_MAX),
     inflightMessagesMax: options.inflightMessagesMax,
     inflightBytesMax: options.inflightBytesMax,

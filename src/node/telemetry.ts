@@ -9,6 +9,7 @@ import { KEY_METRICS_HELP, keyGauges } from "./key-metrics.js";
 import { type NodeView, nodeState } from "./node-state.js";
 import { faultGauges } from "./partial-faults.js";
 import { spaceGauges } from "./shares/share-space.js";
+import { BUDGET_METRICS_HELP, budgetGauges } from "./state-budget.js";
 import { build } from "../runtime/version.js";
 import type { VirtualIps } from "./virtual-ips/virtual-ips.js";
 import { type Condition } from "../wire/conditions.js";
@@ -93,7 +94,12 @@ const COUNTERS = [
 
 /** Gives a meter the help texts of a node's metrics; before anything is measured with it. */
 export function describeMetrics(meter: PromMeter): void {
-  for (const [name, help] of Object.entries({ ...HELP, ...KEY_METRICS_HELP, ...FAILOVER_METRICS_HELP }))
+  for (const [name, help] of Object.entries({
+    ...HELP,
+    ...KEY_METRICS_HELP,
+    ...BUDGET_METRICS_HELP,
+    ...FAILOVER_METRICS_HELP,
+  }))
     meter.describe(name, help);
   for (const name of COUNTERS) meter.count(name, 0);
 }
@@ -107,6 +113,7 @@ export function metricsText(
   logLinesDropped: () => number,
 ): () => Promise<string> {
   const { config, replica, loopDelay, certificates } = view;
+  const setBudgetGauges = budgetGauges(meter);
   const setSpaceGauges = spaceGauges(meter);
   const setConditionGauges = conditionGauges(meter, config.name);
   return () => {
@@ -163,6 +170,7 @@ export function metricsText(
     }
     setConditionGauges(conditions());
     setSpaceGauges(view.measuredSpace());
+    setBudgetGauges(replica);
     keyGauges(meter, replica.state);
     failoverGauges(meter, replica.state.failovers());
     faultGauges(meter, replica, config.name);

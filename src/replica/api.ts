@@ -2,6 +2,7 @@ import type { Index, RaftStatus, RaftId } from "../raft/index.js";
 import type { StateView } from "../state/index.js";
 import type { Revocations } from "../storage/index.js";
 import type { v1 } from "../wire/index.js";
+import type { Budget } from "./budget.js";
 import { type Condition } from "../wire/conditions.js";
 
 /** How long and under which conditions a proposal may wait. */
@@ -46,6 +47,8 @@ export interface Replica {
   status(): ReplicaStatus;
   /** What keeps this member from working; `status().errors` has the same in words. */
   conditions(): readonly Condition[];
+  /** How large the state may grow: the smallest budget among the members. */
+  budget(): Budget;
   health(): MemberHealth;
   /** The voters, ascending, as this member has applied them. Empty if it has no vote, or is two membership changes behind. */
   currentVoters(): RaftId[];

@@ -1,4 +1,5 @@
 /** What a member remembers for each of its jobs. The functions that work on it are in the file of that job. */
+import { Reservations } from "./budget.js";
 import type { Index, Message, PersistBatch, RaftId, Role, SnapshotMeta, Term } from "../raft/index.js";
 import type { Timer } from "../runtime/api.js";
 import type { SnapshotSink, SnapshotSource } from "../transport/api.js";
@@ -17,6 +18,7 @@ export interface Incoming {
 
 /** Commands that go from member to member, in the present term. */
 export class Passed {
+  readonly reserved = new Reservations();
   /** Passed on to this one, and not in its log yet. */
   incoming: Incoming[] = [];
   readonly filter = new ForwardFilter();
@@ -59,6 +61,8 @@ export class StateWrites {
   underWay = false;
   lastStartMs = -Infinity;
   bytesSinceCut = 0;
+  /** What was written when `bytesSinceCut` last reached its bound. */
+  writtenAtBound = 0;
   /** A snapshot is about to replace the state on disk: nothing of the old one may be written after it. */
   suspended = false;
   /** Told when everything that is applied is on disk. */

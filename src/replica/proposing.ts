@@ -1,5 +1,6 @@
 import { v1 } from "../wire/index.js";
 import type { ProposeOptions } from "./api.js";
+import { budgetOf, reserve } from "./budget.js";
 import type { Incoming } from "./member-state.js";
 import { forward, reject } from "./forwarding.js";
 import { overloaded } from "./health.js";
@@ -70,8 +71,7 @@ function gathering({ book, passed, position }: Member): boolean {
 
 function append(member: Member, nowMs: number): void {
   const { book, passed, raft, role, position } = member;
-  const own = dropGrowth(member, book.takeWaiting());
-  const others = passed.incoming;
+  const [own, others] = withinBudget(member, dropGrowth(member, book.takeWaiting()), passed.incoming);
   passed.incoming = [];
   const stamp = member.time.now(nowMs);
   const count = own.length + others.length;
@@ -92,6 +92,7 @@ function append(member: Member, nowMs: number): void {
     book.markSent(own.slice(at, Math.min(end, own.length)), role.term, nowMs);
     at = end;
   }
+  passed.reserved.appended(passed.lastIndex);
   if (at < own.length) book.putBack(own.slice(at));
   reject(member, others.slice(Math.max(0, at - own.length)));
 }
@@ -121,6 +122,26 @@ function encode(
     records.push(encodeLogRecord(stamp, origin, originBoot, number, command, space));
   }
   return records;
+}
+
+/** Rejects the commands for which the state has no room, and returns the rest. */
+function withinBudget(member: Member, own: Proposal[], others: Incoming[]): [Proposal[], Incoming[]] {
+  const budget = budgetOf(member);
+  if (budget.bytes === Infinity) return [own, others];
+  member.passed.reserved.written(member.stateWrites.written);
+  const fitting = <T extends Proposal | Incoming>(
+    all: T[],
+    refuse: (one: T, error: v1.IErrorDetail) => void,
+  ) =>
+    all.filter((one) => {
+      const error = reserve(member, one.command, budget);
+      if (error !== null) refuse(one, error);
+      return error === null;
+    });
+  return [
+    fitting(own, (proposal, error) => member.book.reject(proposal, error)),
+    fitting(others, (incoming, error) => reject(member, [incoming], error)),
+  ];
 }
 
 /** While the disk is nearly full, only what frees space or keeps something alive goes on. */

@@ -55,8 +55,15 @@ function writeRest(member: Member): void {
 function cutLog(member: Member): void {
   const { stateWrites, terms } = member;
   const { compactEntries, compactKeepEntries } = member.config;
-  const upTo = stateWrites.written - compactKeepEntries;
-  const due = upTo - stateWrites.cut >= compactEntries || stateWrites.bytesSinceCut >= CUT_BYTES;
+  let upTo = stateWrites.written - compactKeepEntries;
+  const isLarge = stateWrites.bytesSinceCut >= CUT_BYTES;
+  if (isLarge) {
+    // The log is in memory too, and its usual number of entries would be gigabytes if they are large.
+    upTo = Math.max(upTo, stateWrites.writtenAtBound);
+    stateWrites.writtenAtBound = stateWrites.written;
+    stateWrites.bytesSinceCut = 0;
+  }
+  const due = upTo - stateWrites.cut >= compactEntries || isLarge;
   if (!due || upTo <= stateWrites.cut) return;
   const cut = member.raft.compact(upTo);
   if (cut <= stateWrites.cut) return;

@@ -1,4 +1,5 @@
 import { hash32, spread52 } from "./hash.js";
+import type { Usage } from "./usage.js";
 
 /** A key and its new value for the disk; null deletes. Keys are bytewise ordered by kind, then id. */
 export interface DirtyRecord {
@@ -19,6 +20,9 @@ export abstract class Row {
   dirty = false;
   /** Deleted. */
   gone = false;
+  /** What `Usage` has counted for it, and for which file server. */
+  countedBytes = 0;
+  countedFor = "";
 
   /** Key on disk: one byte for the kind, then the id, in bytewise order. */
   abstract diskKey(): Uint8Array;
@@ -32,6 +36,8 @@ export class Journal {
   #encoded: DirtyRecord[] = [];
   #sum = 0;
 
+  constructor(readonly usage: Usage) {}
+
   /** Notes that a row was made, changed or deleted. */
   touch(row: Row): void {
     if (row.dirty) return;
@@ -43,6 +49,7 @@ export class Journal {
   adopt(row: Row, key: Uint8Array, value: Uint8Array): void {
     row.hash = recordHash(key, value);
     this.#add(row.hash);
+    this.usage.count(row, key.length + value.length);
   }
 
   /** The changed records since the last call, each once. */
@@ -73,6 +80,7 @@ export class Journal {
       if (row.gone) {
         if (!known) continue;
         anyGone = true;
+        this.usage.count(row, null);
         this.#encoded.push({ key: row.diskKey(), value: null });
         continue;
       }
@@ -80,6 +88,7 @@ export class Journal {
       const value = row.encode();
       row.hash = recordHash(key, value);
       this.#add(row.hash);
+      this.usage.count(row, key.length + value.length);
       this.#encoded.push({ key, value });
     }
     return anyGone;

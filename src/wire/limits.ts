@@ -52,6 +52,8 @@ export const limits = {
   raftIdMax: 2 ** 32 - 1,
   /** File nodes of one cluster, ours and others. */
   nodesMax: 1_000,
+  /** The record of a foreign file server. It is outside the state's budget, so that a successor can always register. */
+  serverRecordBytesMax: 8 * 1024,
   sessionsMax: 100_000,
   /** The cluster gives sessions numbers below this, front ends propose numbers above it: so the two never collide. */
   proposedSessionIdMin: 2 ** 48,

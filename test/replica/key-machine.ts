@@ -185,6 +185,7 @@ export function keyMachine(): StateMachine & { readonly applied: number } {
     operations: () => [],
     failovers: () => [],
     slot: () => undefined,
+    usage: () => ({ bytes: 0, keyBytes: 0, keyBytesByServer: new Map() }),
     counts: () => ({ sessions: 0, handles: 0, keys: keys.size, locks: 0 }),
   };
 }

@@ -1,0 +1,50 @@
+/** How much a command may add to the state, judged before it enters the log. */
+import { RECORD_BYTES, type StateView } from "../state/index.js";
+import { type Command, decodeCommand } from "../wire/decoded.js";
+import { v1 } from "../wire/index.js";
+import { commandKind, growsState } from "./log-record.js";
+
+export interface Growth {
+  readonly bytes: number;
+  /** `outcome`: the response of an effect that is done. */
+  readonly of: "keys" | "outcome" | "other";
+}
+
+/** By field number: BeginEffect, ClaimKey, StoreKey and Batch. What these add depends on their fields. */
+const DECODED = new Set([41, 60, 61, 100]);
+const DEFINE_SHARE = 8;
+const NONE: Growth = { bytes: 0, of: "other" };
+
+export function growthOf(encoded: Uint8Array, state: StateView): Growth {
+  if (!DECODED.has(commandKind(encoded))) return bySize(encoded);
+  let command: Command;
+  try {
+    command = decodeCommand(encoded);
+  } catch {
+    // The state rejects it.
+    return NONE;
+  }
+  const commands = command.batch?.commands ?? [command];
+  const parts = commands.map((each) => byFields(each, state)).filter(({ bytes }) => bytes > 0);
+  const bytes = parts.reduce((sum, part) => sum + part.bytes, 0);
+  if (!parts.some(({ of }) => of === "keys")) return { bytes, of: "other" };
+  const [first, second] = commands;
+  return { bytes, of: commands.length === 2 && first?.storeKey && second?.finishEffect ? "outcome" : "keys" };
+}
+
+/** An open adds a handle, and may add a lease. An operator's commands always go on. */
+function bySize(encoded: Uint8Array): Growth {
+  if (commandKind(encoded) === DEFINE_SHARE || !growsState(encoded)) return NONE;
+  return { bytes: encoded.length + 2 * RECORD_BYTES, of: "other" };
+}
+
+/** A claim of a key that exists adds nothing, so failovers go on. Our own effects end within moments. */
+function byFields(command: Command, state: StateView): Growth {
+  const { claimKey, storeKey, beginEffect, batch } = command;
+  const ofKeys = (bytes: number): Growth => ({ bytes, of: "keys" });
+  if (storeKey) return ofKeys(storeKey.state.length - (state.key(storeKey.key)?.state?.length ?? 0));
+  if (beginEffect && !beginEffect.effect?.key) return NONE;
+  if (batch || (claimKey && state.key(claimKey.key))) return NONE;
+  const encoded = v1.Command.encode(command).finish();
+  return claimKey || beginEffect ? ofKeys(encoded.length + 2 * RECORD_BYTES) : bySize(encoded);
+}
