@@ -1,8 +1,10 @@
 import type { Audit } from "../runtime/audit.js";
 import { provenName } from "../wire/caller.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import type { v1 } from "../wire/index.js";
 import { ipOfGrpcPeer } from "../wire/networks.js";
 import type { Exposure } from "./exposure.js";
+import { KeyGroups } from "./key-groups.js";
 import type { Who } from "./table.js";
 
 /** Who is who, at this moment. It is asked at each call, so that a change needs no restart. */
@@ -16,8 +18,9 @@ export interface Policy {
   /** Whether the share has `acls` or `modes`. */
   hasFilePermissions?(share: string): boolean;
   exposureOf?(share: string): Exposure | undefined;
-  /** `tls.keyGroups`: the certificates of each group of file servers whose resume keys are private. */
+  /** `tls.keyGroups`: the certificates that a group of file servers admits, besides the one that has its name. */
   keyGroups?(): Readonly<Record<string, readonly string[]>> | undefined;
+  node?(name: string): v1.INodeRecord | undefined;
 }
 
 /** The caller of an RPC. */
@@ -61,18 +64,18 @@ export class Subject {
     return this.is("operator") || (this.lists(share) && !this.policy.hasFilePermissions?.(share));
   }
 
-  /** The private groups of file servers that list this certificate. */
-  ownGroups(): string[] {
-    const groups = Object.entries(this.policy.keyGroups?.() ?? {});
-    return groups.filter(([, names]) => names.includes(this.principal)).map(([group]) => group);
+  get groups(): KeyGroups {
+    return new KeyGroups(this.principal, () => this.is("operator"), this.policy);
   }
 
-  /** The private groups whose resume keys it may neither read nor have. An operator's snapshot has them all. */
-  deniedGroups(): string[] {
-    const groups = this.policy.keyGroups?.();
-    if (groups === undefined || this.is("operator")) return [];
-    const own = this.ownGroups();
-    return Object.keys(groups).filter((group) => !own.includes(group));
+  /** The record of a file server or of one of our nodes, as this node has it. */
+  node(name: string): v1.INodeRecord | undefined {
+    return this.policy.node?.(name);
+  }
+
+  /** True for the name of a member, also of one that has yet to join. */
+  isMemberName(name: string): boolean {
+    return this.policy.isMember(name) || this.policy.isConfigured(name);
   }
 
   /** Why it may not use `what`, which is for `who`; null when it may. */

@@ -1,5 +1,6 @@
 /** What a caller is shown of the state: only shares that it may use, and nothing by which it could pass for another client. */
 import { createHash } from "node:crypto";
+import { groupOf } from "../state/index.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import type { Subject } from "./subject.js";
@@ -13,7 +14,7 @@ export const PRIVATE_KEYS = errorDetail(
   ErrorCode.PERMISSION_DENIED,
   "these resume keys are of another group",
   {
-    next: "use a certificate that tls.keyGroups lists for that group, or an operator's",
+    next: "use the certificate that has the name of that group, one that tls.keyGroups lists for it, or an operator's",
   },
 );
 
@@ -21,19 +22,19 @@ export const PRIVATE_KEYS = errorDetail(
 const ABOUT_NO_FILE = /^(cluster|member|failover|(node|session|operation)-.*)$/;
 
 export class View {
-  /** `shares`: the names of all that the cluster has. `groupOf`: a file server's group, if the server is known. */
+  /** `shares`: the names of all that the cluster has. */
   constructor(
     private readonly subject: Subject,
     private readonly shares: () => readonly string[],
-    private readonly groupOf: (server: string) => string | undefined = () => undefined,
   ) {}
 
-  /** Whether the caller may see this server's resume keys, their names included. */
-  readonly hasKeysOf = (server: string | null | undefined): boolean => {
-    const denied = this.subject.deniedGroups();
-    if (denied.length === 0) return true;
-    const group = this.groupOf(server ?? "");
-    return group !== undefined && !denied.includes(group);
+  /** Whether the caller may see the resume keys that this server had at a revision, their names included. */
+  readonly hasKeysOf = (server: string | null | undefined, revision?: number | null): boolean => {
+    if (this.subject.is("operator")) return true;
+    const node = this.subject.node(server ?? "");
+    // Before that, its name may have been that of another group's server.
+    const isSince = (revision ?? Infinity) >= (node?.groupRevision ?? 0);
+    return node !== undefined && isSince && this.subject.groups.admits(groupOf(node));
   };
 
   readonly hasOperation = ({ items }: v1.IOperationRecord): boolean =>
@@ -104,8 +105,8 @@ export class View {
 
   readonly hasEvent = (event: v1.IEvent): boolean => {
     if (this.subject.is("operator")) return true;
-    if (event.effect?.key) return this.hasKeysOf(event.effect.owner);
-    if (event.kind?.startsWith("key-")) return this.hasKeysOf(event.key?.owner);
+    if (event.effect?.key) return this.hasKeysOf(event.effect.owner, event.revision);
+    if (event.kind?.startsWith("key-")) return this.hasKeysOf(event.key?.owner, event.revision);
     if (event.operation && !this.hasOperation(event.operation)) return false;
     const about = event.handle ?? event.effect ?? event.fileLocks ?? event.lockPrepare;
     if (about) return this.has(about);

@@ -84,7 +84,7 @@ export class CallStream {
         .queryFor(this.subject, request.query)
         .then((response) => this.respond({ id, answer: response }, weight));
     const command = request.command ?? NO_COMMAND;
-    const stranger = rejectCommand(this.subject, command);
+    const stranger = rejectCommand(this.subject, command, this.coordinator.state);
     if (stranger !== null) return this.respond({ id, result: { error: stranger } });
     this.coordinator.executeWith(command, undefined, (result) => this.respond({ id, result }));
   }

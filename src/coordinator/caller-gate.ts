@@ -2,45 +2,98 @@ import type { Subject } from "../access/subject.js";
 import { COMMANDS, QUERIES, whoMay } from "../access/table.js";
 import { View } from "../access/views.js";
 import type { Replica } from "../replica/api.js";
-import { groupOf } from "../state/index.js";
+import { certificateOf, groupOf, type StateView, supports } from "../state/index.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
+import { limits } from "../wire/limits.js";
+import { quoted } from "../wire/shell.js";
 import { bodyOf } from "./command-gate.js";
 
 /**
- * Why this caller may not send the command: it is not for callers of its kind, or speaks in the name of another.
- * A claim that may go on gets the groups that are closed to the caller: only the state knows whose the key is by then.
+ * Why this caller may not send the command: it is not for callers of its kind, or speaks in the name of another. A command that may
+ * go on gets what the state has to know of its caller, because this node's state may be behind.
  */
-export function rejectCommand(subject: Subject, command: v1.ICommand): v1.IErrorDetail | null {
+export function rejectCommand(
+  subject: Subject,
+  command: v1.ICommand,
+  state: StateView,
+): v1.IErrorDetail | null {
   const body = bodyOf(command);
   // The command gate says what is wrong with it.
   if (body === undefined) return null;
   if (body === "batch") {
     for (const inner of command.batch?.commands ?? []) {
-      const problem = bodyOf(inner) === "batch" ? null : rejectCommand(subject, inner);
+      const problem = bodyOf(inner) === "batch" ? null : rejectCommand(subject, inner, state);
       if (problem !== null) return problem;
     }
     return null;
   }
-  if (command.claimKey) command.claimKey.deniedGroups = subject.deniedGroups();
+  const { claimKey, registerNode } = command;
+  if (claimKey) claimKey.deniedGroups = deniedGroups(subject, claimKey, state);
   const who = isAboutOurFiles(command) ? "member" : whoMay(COMMANDS, body);
+  if (registerNode?.node?.foreign) return rejectServer(subject, registerNode, registerNode.node, state);
+  if (registerNode?.node) registerNode.node.certificate = null;
   const said = spokenFor(command[body as keyof v1.ICommand] as Fields);
+  if (said !== undefined && isUnregistered(subject, said))
+    // It may have registered through another node a moment ago.
+    return who === "client"
+      ? errorDetail(ErrorCode.NOT_READY, `this node knows no file server ${said} yet`)
+      : otherName(subject, said, body);
   return (
     (said === undefined ? null : rejectOtherName(subject, said, body)) ??
     subject.refusal(who, body)?.toDetail() ??
-    rejectGroup(subject, command.registerNode?.node)
+    null
   );
 }
 
-/** A server inherits the keys of its group. One that left its own group would take its keys out of that group's protection. */
-function rejectGroup(subject: Subject, node: v1.INodeRecord | null | undefined): v1.IErrorDetail | null {
-  if (!node?.foreign) return null;
-  const group = groupOf(node);
-  const own = subject.ownGroups();
-  if (own.length > 0 ? own.includes(group) : !subject.deniedGroups().includes(group)) return null;
-  const text = `tls.keyGroups does not have ${subject.principal} in the group ${JSON.stringify(group)}`;
+/** Of the groups that a claim may touch, those that are closed to the caller. Its own is among them if it was taken off the list. */
+function deniedGroups(subject: Subject, { node, key }: v1.IClaimKey, state: StateView): string[] {
+  if (subject.is("operator")) return [];
+  const { groups } = subject;
+  const servers = [node, state.key(key ?? "")?.owner].flatMap((name) => state.node(name ?? "") ?? []);
+  // From that version on, the state itself keeps a key in its group.
+  const listed = supports(state.cluster(), "keyLifetimes") ? [] : groups.listed();
+  return [...new Set([...servers.map(groupOf), ...listed])].filter((group) => !groups.admits(group));
+}
+
+/** Judges the registration of a foreign file server, and gives it its group and its certificate's name. */
+function rejectServer(
+  subject: Subject,
+  command: v1.IRegisterNode,
+  node: v1.INodeRecord,
+  state: StateView,
+): v1.IErrorDetail | null {
+  const { proven, groups } = subject;
+  const name = node.name ?? "";
+  node.certificate = null;
+  if (v1.NodeRecord.encode(node).finish().length > limits.serverRecordBytesMax)
+    return errorDetail(
+      ErrorCode.INVALID_ARGUMENT,
+      `the record of a file server has at most ${limits.serverRecordBytesMax} bytes, with its labels`,
+    );
+  if (proven === null) return null;
+  const mayShare = supports(state.cluster(), "sharedCertificates");
+  if (name !== proven && (!mayShare || subject.isMemberName(name)))
+    return otherName(subject, name, "registerNode");
+  const group = groupOf(node) || groups.defaultGroup();
+  if (!groups.admits(group)) return otherGroup(subject, group);
+  if (group !== "") node.labels = { ...node.labels, group };
+  if (!groups.isInherited(group)) node.certificate = mayShare ? proven : null;
+  // Only its record admits such a server. Without a certificate it stays inherited, and without a date it is not forgotten.
+  else if (name === proven) command.seenRevision = null;
+  else return otherGroup(subject, group);
+  return null;
+}
+
+function otherGroup(subject: Subject, group: string): v1.IErrorDetail {
+  const { principal, groups } = subject;
+  const text = `the group ${JSON.stringify(group)} is private, and does not admit the certificate of ${principal}`;
   subject.refused("registerNode", text);
-  const next = own.length > 0 ? `register with the group ${own.join(" or ")}` : "add it there, on every node";
+  const own = groups.listed().filter((each) => groups.lists(each));
+  const next =
+    own.length > 0
+      ? `register with the group ${own.join(" or ")}`
+      : `${group === "" ? "name a group" : `use the certificate of holdfast certs group ${quoted(group)}`}, or add ${principal} to the group in tls.keyGroups of every node`;
   return errorDetail(ErrorCode.PERMISSION_DENIED, text, { next });
 }
 
@@ -52,30 +105,34 @@ function isAboutOurFiles({ registerNode, beginEffect }: v1.ICommand): boolean {
 
 /** What this caller is shown. */
 export function viewOf(subject: Subject, replica: Pick<Replica, "state">): View {
-  return new View(
-    subject,
-    () => replica.state.cluster().shares.map(({ name }) => name ?? ""),
-    (name) => {
-      const node = replica.state.node(name);
-      return node && groupOf(node);
-    },
-  );
+  return new View(subject, () => replica.state.cluster().shares.map(({ name }) => name ?? ""));
 }
 
-/** Why this caller may not ask it. */
+/** Why this caller may not ask it. A query for the keys of no group gets the group that its servers have got. */
 export function rejectQuery(subject: Subject, query: v1.IStateQuery): v1.IErrorDetail | null {
   const { body } = query as v1.StateQuery;
   if (body === undefined) return null;
+  if (query.keys?.group === "") query.keys.group = subject.groups.defaultGroup();
+  if (query.keyGroup === "") query.keyGroup = subject.groups.defaultGroup();
   return subject.refusal(whoMay(QUERIES, body), `the query ${body}`)?.toDetail() ?? null;
 }
 
-/** Without it, any certificate could declare any node stopped, keep its lease alive, or write under its sessions and keys. */
+function isUnregistered(subject: Subject, name: string): boolean {
+  const { proven } = subject;
+  return (
+    proven !== null && name !== proven && subject.node(name) === undefined && !subject.isMemberName(name)
+  );
+}
+
+/**
+ * Without it, any certificate could declare any node stopped, keep its lease alive, or write under its sessions and keys. A name that
+ * this node does not know has no lease here.
+ */
 export function rejectOtherName(subject: Subject, said: string, action: string): v1.IErrorDetail | null {
   const { proven } = subject;
-  if (proven === null || said === proven) return null;
-  const problem = rejection(proven, said);
-  subject.refused(action, problem.message ?? "");
-  return problem;
+  if (proven === null || isUnregistered(subject, said)) return null;
+  const node = subject.isMemberName(said) ? undefined : subject.node(said);
+  return certificateOf(node ?? { name: said }) === proven ? null : otherName(subject, said, action);
 }
 
 type Fields = {
@@ -91,10 +148,10 @@ function spokenFor(fields: Fields): string | undefined {
   return node?.name ?? undefined;
 }
 
-function rejection(proven: string, said: string): v1.IErrorDetail {
-  return errorDetail(
-    ErrorCode.ACCESS_DENIED,
-    `the certificate is ${JSON.stringify(proven)}'s, but the call is made as ${JSON.stringify(said)}`,
-    { next: "give each file server a certificate whose common name is its node name" },
-  );
+function otherName(subject: Subject, said: string, action: string): v1.IErrorDetail {
+  const text = `the certificate is ${JSON.stringify(subject.proven)}'s, but the call is made as ${JSON.stringify(said)}`;
+  subject.refused(action, text);
+  return errorDetail(ErrorCode.ACCESS_DENIED, text, {
+    next: "choose a name that no member and no server of another certificate has; below cluster version 14, that of the certificate",
+  });
 }

@@ -3,7 +3,7 @@ import type { View } from "../access/views.js";
 import type { Runtime } from "../runtime/api.js";
 import type { Replica } from "../replica/index.js";
 import { Ticker } from "../replica/index.js";
-import { supports } from "../state/index.js";
+import { type StateView, supports } from "../state/index.js";
 import { HoldfastError } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
@@ -359,6 +359,10 @@ export class Coordinator {
       revision: barrier.revision ?? 0,
       ...(await keyPage(this.replica.state, query.keys, view, pause)),
     };
+  }
+
+  get state(): StateView {
+    return this.replica.state;
   }
 
   viewOf(subject: Subject): View {

@@ -26,7 +26,7 @@ export function coordinatorHandlers(coordinator: Coordinator, clock: Clock): Unt
     <Request>(wrap: (request: Request) => v1.ICommand): Unary<Request, v1.ICommandResult> =>
     (call: ServerUnaryCall<Request, v1.ICommandResult>, callback: sendUnaryData<v1.ICommandResult>) => {
       const wrapped = wrap(call.request);
-      const stranger = rejectCommand(subjectOf(call), wrapped);
+      const stranger = rejectCommand(subjectOf(call), wrapped, coordinator.state);
       if (stranger !== null) return callback(toServiceError(HoldfastError.fromDetail(stranger)));
       coordinator.executeWith(wrapped, deadline(call), (result) => {
         if (result.error) callback(toServiceError(HoldfastError.fromDetail(result.error)));

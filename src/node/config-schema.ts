@@ -39,10 +39,10 @@ const tlsSchema = z.strictObject({
     )
     .register(reloaded),
   keyGroups: z
-    .record(z.string().min(1).max(256), z.array(z.string().min(1).max(64)).min(1).max(1_000))
+    .record(z.string().max(256), z.array(z.string().min(1).max(64)).min(1).max(1_000))
     .optional()
     .describe(
-      "For each group of file servers, the common names of its certificates. Only those and operators may read or claim the group's resume keys. Requires `operators`.",
+      "For a [group of file servers](../coding/resume-keys.md#private-groups), the common names of the certificates that it admits besides the one that has its name. Requires `operators`.",
     )
     .register(reloaded),
 });

@@ -14,6 +14,7 @@ export function policyOf(config: NodeConfig, replica: Pick<Replica, "state">, ri
     isConfigured: (name) => config.cluster.members.some((member) => member.name === name),
     isOperator: (name) => rights.operators?.includes(name) ?? true,
     keyGroups: () => rights.keyGroups,
+    node: (name) => replica.state.node(name),
     hasFilePermissions: (share) =>
       config.shares.some(({ name, acls, modes }) => name === share && (acls || modes)),
     exposureOf: (share) => rights.exposures?.get(share),

@@ -174,7 +174,8 @@ describe("a cluster with TLS", function () {
         [],
       );
       assert.match(await cli(operator, "keys", "--show-state"), /secret-state/);
-      assert.match(await cli(alice, "keys", "--show-state"), /public-name/);
+      assert.match(await cli(authority.issue("web"), "keys", "--show-state"), /public-name/);
+      assert.doesNotMatch(await cli(alice, "keys"), /public-name/);
       for (const args of [["keys", "--show-state"], ["events"], ["ops", "list", "-o", "json"]])
         assert.doesNotMatch(await cli(alice, ...args), /secret/);
       for (const args of [

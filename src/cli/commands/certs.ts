@@ -72,6 +72,17 @@ export async function certifyClient(
   ]);
 }
 
+/** `holdfast certs group`. */
+export async function certifyGroup(
+  context: CliContext,
+  name: string,
+  options: CertsOptions,
+): Promise<number> {
+  return issued(context, new Authority(options.folder).issue(fit(name), [], options.days), [
+    `give ca.crt, ${name}.crt and ${name}.key to each server of the group ${name}, as the option tls of connectKeys`,
+  ]);
+}
+
 /** `holdfast certs`: what there is, and until when; exit code 3 where something ends soon. */
 export async function listCertificates(context: CliContext, { folder }: CertsOptions): Promise<number> {
   const rows = new Authority(folder).list();

@@ -58,6 +58,17 @@ export function addCerts(program: Command): void {
       (await commands()).certifyNode(context, name, hosts, read(flags)),
     ),
   );
+  withDirectory(
+    addCommand(certs, "group <name>", {
+      does: "Create or renew the certificate that the file servers of a group share",
+      examples: ["holdfast certs group billing"],
+    }),
+    DAYS,
+  ).action(
+    action<[string, Flags]>(async (context, name, flags) =>
+      (await commands()).certifyGroup(context, name, read(flags)),
+    ),
+  );
   for (const [kind, does] of [
     ["operator", "Create or renew the certificate of an operator, who may change the cluster"],
     ["user", "Create or renew the certificate of a user or program"],

@@ -28,6 +28,11 @@ export function groupOf({ labels }: v1.INodeRecord): string {
   return labels?.["group"] ?? "";
 }
 
+/** A server whose record names no certificate has registered under its certificate's name, or without TLS. */
+export function certificateOf({ certificate, name }: v1.INodeRecord): string {
+  return certificate || (name ?? "");
+}
+
 /** Whether a node could serve the keys of `owner`. */
 export function isPeerOf(node: v1.INodeRecord, owner: v1.INodeRecord): boolean {
   return node.name !== owner.name && node.foreign === owner.foreign && groupOf(node) === groupOf(owner);

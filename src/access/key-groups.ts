@@ -1,0 +1,48 @@
+/** Which certificates belong to a group of file servers, and so see and take its resume keys. */
+import { groupOf } from "../state/index.js";
+import type { Policy } from "./subject.js";
+
+export class KeyGroups {
+  /** `isOperator`: an operator's snapshot has all keys anyway. */
+  constructor(
+    private readonly certificate: string,
+    private readonly isOperator: () => boolean,
+    private readonly policy: Pick<Policy, "keyGroups" | "node">,
+  ) {}
+
+  admits(group: string): boolean {
+    return this.admitsByRule(group) || this.inheritedGroup() === group;
+  }
+
+  /** The group of a server that names none. */
+  defaultGroup(): string {
+    // Its operator has put a listed certificate into a group, so a group of its own would be a silent mistake.
+    const isListed = this.listed().some((group) => this.lists(group));
+    return isListed || this.admits("") ? "" : this.certificate;
+  }
+
+  /** True if the certificate is in the group only because the cluster knew its server before groups were private. */
+  isInherited(group: string): boolean {
+    return !this.admitsByRule(group) && this.inheritedGroup() === group;
+  }
+
+  /** The groups that `tls.keyGroups` names. */
+  listed(): string[] {
+    return Object.keys(this.policy.keyGroups?.() ?? {});
+  }
+
+  lists(group: string): boolean {
+    const groups = this.policy.keyGroups?.() ?? {};
+    return Object.hasOwn(groups, group) && !!groups[group]?.includes(this.certificate);
+  }
+
+  private admitsByRule(group: string): boolean {
+    return group === this.certificate || this.lists(group) || this.isOperator();
+  }
+
+  private inheritedGroup(): string | undefined {
+    const server = this.policy.node?.(this.certificate);
+    if (!server?.foreign || server.certificate) return undefined;
+    return this.listed().includes(groupOf(server)) ? undefined : groupOf(server);
+  }
+}
