@@ -135,6 +135,7 @@ export const COMMANDS: Rows = {
   lock: "member",
   lockPrepared: "member",
   cancelPending: "member",
+  rejectCall: "member",
   ackLease: "member",
   noteRecalls: "member",
   breakLeases: "member",

@@ -33,6 +33,7 @@ import { nodeDown, pauseTakeovers, registerNode, removeNode, scheduleNode } from
 import { openHandle, reconnectHandle } from "./commands/opens.js";
 import { beginOperation, endOperation, noteFailover, notePauses } from "./commands/operations.js";
 import { continueTakeover, freezeSession, moveSessionCommand, takeoverDone } from "./commands/owners.js";
+import { rejectCall } from "./commands/rejections.js";
 import { retryWoken } from "./retry.js";
 import {
   closeSession,
@@ -91,6 +92,7 @@ const HANDLERS: Handlers = {
   setDisposition,
   lock,
   cancelPending,
+  rejectCall,
   ackLease,
   noteRecalls,
   expireBreak,

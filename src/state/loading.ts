@@ -253,6 +253,7 @@ function loadSlot(store: Store, value: Uint8Array): Row | null {
   row.digest = idOf(record.requestDigest);
   row.result = Object.hasOwn(record, "result") ? new Uint8Array(record.result) : null;
   row.underWay = record.underWay;
+  row.callHash = record.callHash;
   if (record.takenBack.length > 0) {
     row.takenBack = record.takenBack.slice();
     row.takenBackRevision = record.takenBackRevision;

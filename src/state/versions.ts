@@ -182,6 +182,10 @@ const FEATURES = {
   locksByName: 14,
   /** The log stores the rejection of a call as its response. */
   storedRejections: 14,
+  /** Times and the read-only attribute change in one step, also by path. */
+  attributesByPath: 14,
+  /** A rename by path of a file that is delete pending gets the error of an open. */
+  renamesAsOpens: 14,
   /** A resume key stays in its group and with its living owner, and can expire. */
   keyLifetimes: 14,
   /** The record of a foreign file server names its certificate, which several servers may share. */
