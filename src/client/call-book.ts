@@ -1,6 +1,6 @@
 import type { Runtime, Timer } from "../runtime/api.js";
 import { copyOf } from "../wire/copy.js";
-import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import { classOf, ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import {
   Call,
@@ -17,7 +17,7 @@ import { CallQueue, type QueueOwner } from "./call-queue.js";
 import type { Links } from "./links.js";
 import type { ClientSettings } from "./options.js";
 import { neverKnown, Outcomes, unknownOutcome } from "./outcomes.js";
-import { leavesOpen, nodeIsUnwell, reactionTo } from "./retry.js";
+import { nodeIsUnwell, reactionTo } from "./retry.js";
 import { BusyMap } from "../runtime/busy-map.js";
 
 /** What the book of calls asks of the session around it. */
@@ -201,7 +201,8 @@ export class CallBook implements CallTaker, QueueOwner {
     const reaction = reactionTo(error.code);
     // A wait may be in the queue although its node can no longer follow it.
     const mayWaitOn = call.spec.blocking === true && (reaction === "again" || reaction === "elsewhere");
-    if ((leavesOpen(error.code) || mayWaitOn) && error.extras.sessionId === undefined) call.uncertain = true;
+    if ((classOf(error.code) === "unknown" || mayWaitOn) && error.extras.sessionId === undefined)
+      call.uncertain = true;
     // Not done here, and it cannot be any more; or the question what became of it has to be asked again.
     if (this.#isElsewhere(call) && reaction !== "settle" && call.cancelling === null)
       return asked ? this.queue.pause(call, 0) : this.queue.again(call);
@@ -231,8 +232,9 @@ export class CallBook implements CallTaker, QueueOwner {
   /** An error speaks of one attempt. A call whose earlier attempt may have been done ends by the log's word, or as unknown. */
   #fail(call: Call, error: HoldfastError): void {
     const { mutating, body, handle } = call.spec;
-    // A lock has gone with its handle.
-    const mayLast = body.lock ? handle?.status !== "lost" : mutating || body.write;
+    // A lock has gone with its handle. DISK_FULL of a write says by itself that a part may be written.
+    const isWrite = body.write && error.code !== ErrorCode.DISK_FULL;
+    const mayLast = body.lock ? handle?.status !== "lost" : mutating || isWrite;
     if (!call.uncertain || !mayLast) return void this.#settle(call, error);
     if (call.slot === null) return void this.#settle(call, unknownOutcome("", error.message));
     if (call.isAsking) return void this.#settle(call, neverKnown(this.#idText(call), error.message));

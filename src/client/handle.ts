@@ -258,6 +258,8 @@ export class Handle {
   /** Sets what is given; needs the right to write attributes, which "read-write" includes. */
   async setAttributes(attributes: FileAttributes, options?: CallOptions): Promise<void> {
     const { readOnly, modifiedMs } = attributes;
+    if (readOnly !== undefined && this.#state.home.info?.setsReadOnly)
+      return this.#setInfo({ basic: basicInfoOf(attributes) }, options);
     if (modifiedMs !== undefined)
       await this.#setInfo(
         modifiedMs < 0 ? { basic: { modified: { beforeEpochMs: -modifiedMs } } } : { modifiedMs },
@@ -440,6 +442,13 @@ export class Handle {
   #chunkBytes(): number {
     return this.#state.home.info?.chunkBytesMax || 64 * 1024;
   }
+}
+
+/** Both attributes in one request, for a cluster that `setsReadOnly`. */
+export function basicInfoOf({ readOnly, modifiedMs }: FileAttributes): v1.IBasicInfo {
+  const modified =
+    modifiedMs === undefined ? null : modifiedMs < 0 ? { beforeEpochMs: -modifiedMs } : { ms: modifiedMs };
+  return { modified, readOnly: readOnly ?? null };
 }
 
 function element(range: ByteRange): { offset: number; length: number } {

@@ -1,5 +1,5 @@
 import type { Random } from "../runtime/api.js";
-import { ErrorCode } from "../wire/errors.js";
+import { classOf, ErrorCode } from "../wire/errors.js";
 
 /**
  * What the library does about an error answer by itself (semantics.md G).
@@ -12,40 +12,23 @@ import { ErrorCode } from "../wire/errors.js";
  */
 export type Reaction = "settle" | "again" | "again-new" | "elsewhere" | "reclaim";
 
+/** Where the reaction is another than its class suggests. */
 const REACTIONS = new Map<ErrorCode, Reaction>([
-  [ErrorCode.NOT_LEADER, "again"],
-  [ErrorCode.NO_QUORUM, "again"],
-  [ErrorCode.NOT_READY, "again"],
-  [ErrorCode.FROZEN, "again"],
-  [ErrorCode.LEASE_LOST, "again"],
-  [ErrorCode.OVERLOADED, "again"],
-  [ErrorCode.OUTCOME_UNKNOWN, "again"],
-  [ErrorCode.SERVER_UNAVAILABLE, "again"],
-  [ErrorCode.SHARE_UNAVAILABLE, "again"],
-  // The slot's previous call is still in flight.
-  [ErrorCode.SEQUENCE_MISORDERED, "again"],
+  [ErrorCode.DEADLINE_EXCEEDED, "settle"],
   [ErrorCode.FILE_NOT_AVAILABLE, "again-new"],
   [ErrorCode.NOT_OWNER, "elsewhere"],
   [ErrorCode.STALE_EPOCH, "elsewhere"],
   [ErrorCode.STOPPING, "elsewhere"],
-  // Not cancelled by us: this stream was superseded, or its node gave up what waited on it.
+  // The caller has not cancelled it: this stream was superseded, or its node gave up what waited on it.
   [ErrorCode.CANCELLED, "elsewhere"],
   [ErrorCode.USER_SESSION_DELETED, "elsewhere"],
   [ErrorCode.UNKNOWN_SESSION, "elsewhere"],
   [ErrorCode.FILE_CLOSED, "reclaim"],
 ]);
 
-/** The library's reaction to an error answer of a call. */
+/** The library's reaction to an error response. */
 export function reactionTo(code: ErrorCode): Reaction {
-  return REACTIONS.get(code) ?? "settle";
-}
-
-/**
- * Rejections that may come after the deed: a node looks at its lease and its ownership before it starts, and once more
- * before it answers.
- */
-export function leavesOpen(code: ErrorCode): boolean {
-  return code === ErrorCode.OUTCOME_UNKNOWN || code === ErrorCode.LEASE_LOST || code === ErrorCode.NOT_OWNER;
+  return REACTIONS.get(code) ?? (classOf(code) === "final" ? "settle" : "again");
 }
 
 /** Codes by which a node says that it cannot serve sessions now; when they last, another node is tried. */

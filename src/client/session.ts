@@ -10,7 +10,7 @@ import { type CallOptions, callOptions } from "./call.js";
 import type { ConnectionState } from "./connection-table.js";
 import type { SessionEngine } from "./engine.js";
 import type { SessionEvents } from "./events.js";
-import { type FileAttributes, Handle } from "./handle.js";
+import { basicInfoOf, type FileAttributes, Handle } from "./handle.js";
 import { HandleState } from "./handle-state.js";
 import { listEntries } from "./listing.js";
 import { type NamedLock, type NamedLockOptions, NamedLocks } from "./named-lock.js";
@@ -56,6 +56,8 @@ export interface OpenOptions extends CallOptions {
 
 /** Between two tries to open a file that another client keeps others out of. */
 const SHARE_PAUSE_MS = 100;
+
+const HELD: ReadonlySet<ErrorCode> = new Set([ErrorCode.FILE_NOT_AVAILABLE, ErrorCode.SHARING_VIOLATION]);
 
 /** Options of a call by path. */
 export interface InDirectory {
@@ -248,11 +250,29 @@ export class Session {
   ): Promise<void> {
     const source = parsePath(from);
     const targetPath = pathInShare(to, source.share, from);
-    await this.#call({ rename: { ...source, targetPath, replace: options.replace === true } }, true, options);
+    const body = { rename: { ...source, targetPath, replace: options.replace === true } };
+    if (this.#engine.settings.identity !== "") {
+      try {
+        return void (await this.#call(body, true, { ...options, waitForAvailable: false }));
+      } catch (error) {
+        const { code, extras } = HoldfastError.from(error);
+        if (!HELD.has(code) || extras.cause) throw error;
+      }
+      // A former run of this program may have left the handle that is in the way. Only an open closes it.
+      const handle = await this.open(from, { ...callOptions(options), access: Access.READ_ATTRIBUTES });
+      await handle.close(options);
+    }
+    await this.#call(body, true, options);
   }
 
-  /** Sets attributes of a file, a read-only one included. */
+  /** Sets attributes of a file, a read-only one included. From cluster version 14 on that is one step. */
   async setAttributes(file: string, attributes: FileAttributes, options: CallOptions = {}): Promise<void> {
+    if (this.#engine.info?.setsReadOnly)
+      return void (await this.#call(
+        { setInfo: { ...parsePath(file), basic: basicInfoOf(attributes) } },
+        true,
+        options,
+      ));
     const handle = await this.open(file, {
       ...options,
       access: Access.WRITE_ATTRIBUTES | Access.READ_ATTRIBUTES,

@@ -68,6 +68,7 @@ const ALLOWED: { readonly [B in Body]?: (command: NonNullable<v1.ICommand[B]>) =
     bytesProblem("owner", c.owner, limits.ownerBytesMax),
   lockPrepared: ofNode,
   cancelPending: requested,
+  rejectCall: requested,
   ackLease: (c) => fenced(c) ?? guidProblem("clientGuid", c.clientGuid) ?? guidProblem("key", c.key),
   noteRecalls: (c) => fenced(c) ?? counted("recalls", c.recalls, limits.nfsDelegationsPerClientMax),
   breakLeases: (c) => onHandle(c) ?? labelProblem("operation", c.operation, true),

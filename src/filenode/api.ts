@@ -99,6 +99,8 @@ export interface PeerInfo {
   readonly login?: (resumeToken: Uint8Array) => string;
   /** It has no stream, and notices its node's failure only at its next call. */
   readonly singleCalls?: boolean;
+  /** It is a server in this node, which sets `replay` on each repeat of a request id. So its first attempt is the only copy. */
+  readonly isFrontEnd?: boolean;
   /** Its protocol has no resume token: it resumes a POSIX session of its principal by the session's id alone. */
   readonly resumesById?: boolean;
   /** It is a holder of the Locks service. Its client guid serves as the resume token, and its session follows it from node to node. */

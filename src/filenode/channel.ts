@@ -10,6 +10,7 @@ import type { CallOrigin, Check, PeerInfo } from "./api.js";
 import { auditCall } from "./calls/audit.js";
 import { bindChannel, checkTakesSessions, lockShareFor, openSession, sessionInfo } from "./calls/attach.js";
 import { type Call, cancelParked, cancelRequest, needPosix, type Reply } from "./calls/call.js";
+import { hashOfCall } from "./calls/call-hash.js";
 import { checkCall } from "./calls/check.js";
 import { dispatch } from "./calls/dispatch.js";
 import { heardFrom, orphansOf } from "./calls/orphans.js";
@@ -259,7 +260,6 @@ export class Channel implements SessionChannel {
     }
     if (!request.bind) {
       session.channels.clear();
-      session.attempts.clear();
       this.limitSilence(session, 0);
     }
     this.owned = session;
@@ -359,15 +359,19 @@ export class Channel implements SessionChannel {
   private begin(session: OwnedSession, request: v1.IFileRequest, id: number, scope: CallScope): Call {
     const context = request.context;
     const deadline = request.deadlineMs ?? 0;
+    const isHashed = context?.request && !this.peer.isFrontEnd && this.core.has("storedRejections");
     const call: Call = {
       session,
       channel: this,
       ingress: scope.ingress,
       expected: session.record.posix ? request.expected : null,
       request: context?.request ?? null,
+      hash: isHashed ? hashOfCall(request, !!session.record.posix) : 0,
       channelSequence: (context?.channelSequence ?? 0) & 0xffff,
       replay: context?.replay ?? false,
       mayBeCommitted: context?.replay ?? false,
+      logHas: "nothing",
+      hasEndedSession: false,
       deadlineMs: deadline === 0 ? undefined : this.core.options.runtime.clock.monotonicMs() + deadline,
       parkedId: 0,
       wasApart: false,

@@ -325,10 +325,13 @@ export class NodeCore {
       this.noteRevision(response.revision);
       if (!response.error) take?.(response);
     });
-    if (result.error) throw HoldfastError.fromDetail(result.error);
+    if (result.error) throw (result.revision ? StateError : HoldfastError).fromDetail(result.error);
     return result;
   }
 }
+
+/** The state has applied a command, and rejected it. Any other error of a command comes from its way to the log. */
+export class StateError extends HoldfastError {}
 
 /** A record with its owner. */
 interface Owned {

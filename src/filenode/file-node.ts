@@ -9,7 +9,7 @@ import type { v1 } from "../wire/index.js";
 import type { AclMode, FileChannel, FileNode, PeerInfo, ShareRight } from "./api.js";
 import { Channel } from "./channel.js";
 import { type FileNodeOptions, NodeCore } from "./core.js";
-import { endEffect, endUnfinished } from "./effects/runs.js";
+import { endEffect, endUnclaimed, endUnfinished } from "./effects/runs.js";
 import { onEvent } from "./events.js";
 import { prepare, questionOf } from "./files/file-events.js";
 import { endCalls, type NextOwner, prepareLeaving, sendAway } from "./sessions/leaving.js";
@@ -255,6 +255,7 @@ export class FileNodeImpl implements FileNode {
       UNFINISHED_RETRY_MS,
       () => {
         endUnfinished(this.core);
+        if (this.core.sessions.size > 0) void endUnclaimed(this.core);
         this.armRetry();
       },
       "routine",

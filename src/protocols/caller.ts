@@ -3,25 +3,10 @@ import type { CallOrigin, FileChannel } from "../filenode/api.js";
 import type { Runtime } from "../runtime/api.js";
 import type { Trail } from "../runtime/audit.js";
 import { copyOf } from "../wire/copy.js";
-import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import { classOf, ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
 import { neverReuse } from "../wire/piece.js";
-
-/** The node cannot say yet what becomes of the call: it is asked again, under the same request id. */
-export const ASK_AGAIN: ReadonlySet<ErrorCode> = new Set([
-  ErrorCode.NOT_LEADER,
-  ErrorCode.NO_QUORUM,
-  ErrorCode.NOT_READY,
-  ErrorCode.FROZEN,
-  ErrorCode.OVERLOADED,
-  ErrorCode.LEASE_LOST,
-  ErrorCode.OUTCOME_UNKNOWN,
-  // The cluster's own deadline: callers here set none.
-  ErrorCode.DEADLINE_EXCEEDED,
-  ErrorCode.SERVER_UNAVAILABLE,
-  ErrorCode.SHARE_UNAVAILABLE,
-]);
 
 /** The session is not served here any more. */
 export const SESSION_GONE: ReadonlySet<ErrorCode> = new Set([
@@ -31,6 +16,19 @@ export const SESSION_GONE: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.UNKNOWN_SESSION,
   ErrorCode.USER_SESSION_DELETED,
 ]);
+
+/** A protocol has a status of its own for these, by which its client knows to try again. */
+const FOR_THE_CLIENT: ReadonlySet<ErrorCode> = new Set([
+  ErrorCode.CANCELLED,
+  ErrorCode.FILE_CLOSED,
+  ErrorCode.FILE_NOT_AVAILABLE,
+  ErrorCode.SEQUENCE_MISORDERED,
+]);
+
+/** True if the node cannot say yet what becomes of the call: it is asked again, under the same request id. */
+export function isAskedAgain(code: ErrorCode): boolean {
+  return classOf(code) !== "final" && !SESSION_GONE.has(code) && !FOR_THE_CLIENT.has(code);
+}
 
 /** Clients of other protocols give up a server after half a minute without a response. */
 export const RETRY_TIMEOUT_MS = 25_000;
@@ -110,9 +108,9 @@ export class Caller {
       if (body.write?.data) neverReuse(body.write.data);
       const error = HoldfastError.fromDetail(response.error);
       sinceMs ??= clock.monotonicMs();
-      const again = ASK_AGAIN.has(error.code) && clock.monotonicMs() - sinceMs < RETRY_TIMEOUT_MS;
+      const again = isAskedAgain(error.code) && clock.monotonicMs() - sinceMs < RETRY_TIMEOUT_MS;
       if (!again) {
-        if (ASK_AGAIN.has(error.code) || SESSION_GONE.has(error.code)) this.onLost(error);
+        if (isAskedAgain(error.code) || SESSION_GONE.has(error.code)) this.onLost(error);
         throw error;
       }
       replay = true;

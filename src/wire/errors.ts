@@ -49,7 +49,7 @@ export class HoldfastError extends Error {
 
   /** From the wire form. */
   static fromDetail(detail: v1.IErrorDetail): HoldfastError {
-    return new HoldfastError(detail.code ?? v1.ErrorCode.INTERNAL, detail.message ?? "", {
+    return new this(detail.code ?? v1.ErrorCode.INTERNAL, detail.message ?? "", {
       ...(detail.next ? { next: detail.next } : {}),
       ...(detail.owner ? { owner: detail.owner } : {}),
       ...(detail.epoch ? { epoch: detail.epoch } : {}),
@@ -89,3 +89,88 @@ export function errorDetail(code: ErrorCode, message: string, extras: ErrorExtra
 export function isTooLong(thrown: unknown): boolean {
   return thrown instanceof HoldfastError && thrown.extras.errno === "ENAMETOOLONG";
 }
+
+/**
+ * What an error says of a call that has a request id.
+ *
+ * - final: it was not done, and no copy of it will be.
+ * - retry: this attempt did nothing. It says nothing of other attempts, and the call may be sent again under its id.
+ * - unknown: this attempt may have been done. A node checks its lease and its ownership once more before it responds.
+ */
+export type ErrorClass = "final" | "retry" | "unknown";
+
+/** A code that only a later release knows is final. */
+export function classOf(code: ErrorCode): ErrorClass {
+  return CLASSES[ErrorCode[code] as keyof typeof ErrorCode] ?? "final";
+}
+
+const CLASSES: Record<keyof typeof ErrorCode, ErrorClass> = {
+  ERROR_CODE_UNSPECIFIED: "final",
+  INVALID_ARGUMENT: "final",
+  LIMIT_EXCEEDED: "final",
+  UNSUPPORTED_VERSION: "final",
+  WRONG_CLUSTER: "final",
+  UNAUTHENTICATED: "final",
+  PERMISSION_DENIED: "final",
+  REQUEST_MISMATCH: "final",
+  SEQUENCE_MISORDERED: "retry",
+  PRECONDITION_FAILED: "final",
+  NO_CHANGE: "final",
+  NOT_LEADER: "retry",
+  NO_QUORUM: "retry",
+  NOT_OWNER: "unknown",
+  STALE_EPOCH: "retry",
+  LEASE_LOST: "unknown",
+  NOT_READY: "retry",
+  FROZEN: "retry",
+  OVERLOADED: "retry",
+  DISK_FULL: "final",
+  DEADLINE_EXCEEDED: "retry",
+  CANCELLED: "retry",
+  OUTCOME_UNKNOWN: "unknown",
+  STOPPING: "retry",
+  UNKNOWN_NODE: "final",
+  UNKNOWN_SESSION: "retry",
+  UNKNOWN_SHARE: "final",
+  UNKNOWN_HANDLE: "final",
+  UNKNOWN_KEY: "final",
+  UNKNOWN_OPERATION: "final",
+  UNKNOWN_MEMBER: "final",
+  COMPACTED: "final",
+  UNKNOWN_FAILOVER: "final",
+  INTERNAL: "final",
+  STORAGE_FAILED: "final",
+  FILE_NOT_AVAILABLE: "retry",
+  SERVER_UNAVAILABLE: "retry",
+  SHARE_UNAVAILABLE: "retry",
+  USER_SESSION_DELETED: "retry",
+  FILE_CLOSED: "retry",
+  OBJECT_NAME_NOT_FOUND: "final",
+  OBJECT_PATH_NOT_FOUND: "final",
+  DUPLICATE_OBJECTID: "final",
+  ACCESS_DENIED: "final",
+  INVALID_PARAMETER: "final",
+  CONTEXT_MISMATCH: "final",
+  FILE_FORCED_CLOSED: "final",
+  SHARING_VIOLATION: "final",
+  LOCK_NOT_GRANTED: "final",
+  FILE_LOCK_CONFLICT: "final",
+  RANGE_NOT_LOCKED: "final",
+  INVALID_LOCK_RANGE: "final",
+  DELETE_PENDING: "final",
+  OBJECT_NAME_COLLISION: "final",
+  DIRECTORY_NOT_EMPTY: "final",
+  CANNOT_DELETE: "final",
+  INVALID_DEVICE_STATE: "final",
+  REQUEST_NOT_ACCEPTED: "final",
+  UNSUCCESSFUL: "final",
+  OBJECT_NAME_INVALID: "final",
+  FILE_IS_A_DIRECTORY: "final",
+  NOT_A_DIRECTORY: "final",
+  END_OF_FILE: "final",
+  TOO_MANY_OPENED_FILES: "final",
+  NOT_SUPPORTED: "final",
+  NOT_SAME_DEVICE: "final",
+  MEDIA_WRITE_PROTECTED: "final",
+  STALE_FILE_ID: "final",
+};

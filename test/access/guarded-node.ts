@@ -11,7 +11,7 @@ import { Client, type ClientDuplexStream, credentials, Metadata, type ServiceErr
 import { Authority } from "../../src/cli/certs/authority.js";
 import { loadConfig } from "../../src/node/config.js";
 import { type RunningNode, startNode } from "../../src/node/node.js";
-import { ASK_AGAIN } from "../../src/protocols/caller.js";
+import { isAskedAgain } from "../../src/protocols/caller.js";
 import { frameOf, Framer } from "../../src/protocols/smb/wire/frames.js";
 import { hashPassword, ntHash, tokenDigest } from "../../src/auth/users/passwords.js";
 import { withAccount, withToken } from "../../src/auth/users/users-file.js";
@@ -286,7 +286,7 @@ export class FileSession {
     return until("the node answers", WITHIN_MS, async () => {
       this.stream.write({ ...request, id, context: { request: { slot: 0, sequence: id } } });
       const response = await new Promise<v1.IFileResponse>((resolve) => this.waiting.set(id, resolve));
-      return ASK_AGAIN.has(response.error?.code ?? ErrorCode.INTERNAL) ? null : response;
+      return isAskedAgain(response.error?.code ?? ErrorCode.INTERNAL) ? null : response;
     });
   }
 

@@ -1,6 +1,7 @@
 /** What a program is told of a call is what the share shows, beside other clients and through a crash. */
 import assert from "node:assert/strict";
 import type { HoldfastError, Session } from "../../src/client/index.js";
+import { Attribute } from "../../src/wire/attributes.js";
 import { TortureWorld } from "../torture/world.js";
 
 function inWorld(program: (world: TortureWorld) => Promise<void>): Promise<void> {
@@ -17,9 +18,12 @@ function told(call: Promise<unknown>): Promise<string> {
 
 /** The next response of this kind is lost, and the session's node dies. */
 function crashBeforeResponse(world: TortureWorld, session: Session, kind: "write" | "lock"): void {
-  world.gateOf(session).drops = (response) => {
-    if (response[kind]) world.sim.after(100_000, () => world.node(session.owner)?.crash(false));
-    return !!response[kind];
+  const gate = world.gateOf(session);
+  gate.drops = (response) => {
+    if (!response[kind]) return false;
+    gate.drops = () => false;
+    world.sim.after(100_000, () => world.node(session.owner)?.crash(false));
+    return true;
   };
 }
 
@@ -33,6 +37,35 @@ describe("a call by path of the library", () => {
       );
       assert.deepEqual(results.toSorted(), ["OBJECT_NAME_NOT_FOUND", "success"]);
       assert.equal(world.content(`job.of-${results.indexOf("success")}`), "work");
+    }));
+
+  it("renames a file that the program's former run has left open", () =>
+    inWorld(async (world) => {
+      const former = await world.library("job", 1, "worker");
+      await former.open("ca:/draft", { disposition: "create", shareMode: {} });
+      former.abandon();
+      await world.pass(100);
+      const session = await world.library("job", 1, "worker");
+      await session.rename("ca:/draft", "ca:/final", { deadlineMs: 1_000 });
+      assert.equal(world.content("final"), "");
+    }));
+
+  it("sets attributes in one step, without a handle that would delay a removal", () =>
+    inWorld(async (world) => {
+      const session = await world.library("one");
+      await session.writeFile("ca:/f", "");
+      const requests: string[] = [];
+      world.gateOf(session).drops = (response) => requests.push(response.open ? "open" : "other") < 0;
+      await session.setAttributes("ca:/f", { readOnly: true, modifiedMs: -5_000 });
+      assert.deepEqual(requests, ["other"]);
+      const { attributes, beforeEpochMs } = await session.stat("ca:/f");
+      assert.deepEqual(
+        [(attributes ?? 0) & Attribute.READ_ONLY, beforeEpochMs],
+        [Attribute.READ_ONLY, 5_000],
+      );
+      await session.setAttributes("ca:/f", { readOnly: false });
+      await session.remove("ca:/f");
+      assert.equal(await told(session.setAttributes("ca:/f", { readOnly: true })), "OBJECT_NAME_NOT_FOUND");
     }));
 });
 

@@ -176,7 +176,10 @@ describe("a close on a continuously available share (C12)", () => {
       at.failOnce("sync", cause);
       const request = at.alice.requestId();
       await at.alice.refused(code, closing(open), { request });
-      await at.alice.refused(ErrorCode.FILE_CLOSED, closing(open), { request, replay: true });
+      await at.alice.refused(code === ErrorCode.DISK_FULL ? ErrorCode.FILE_CLOSED : code, closing(open), {
+        request,
+        replay: true,
+      });
       await at.alice.openFile(PATH, { ...PLAIN, shareMode: {} });
     });
 

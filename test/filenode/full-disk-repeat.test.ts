@@ -79,9 +79,10 @@ describe("a call whose answer was lost, repeated while the leader's disk is full
     await alice.refused(ErrorCode.DISK_FULL, lock(10), { request, replay: true });
     disk.full = false;
     // The first copy has been on its way all the time.
-    await alice.refused(ErrorCode.REQUEST_MISMATCH, lock(10), { request });
+    await alice.refused(ErrorCode.DISK_FULL, lock(10), { request });
     assert.deepEqual(await held(), []);
-    assert.equal((await alice.must({ resolve: { request } })).resolve?.known, false);
+    const { resolve } = await alice.must({ resolve: { request } });
+    assert.equal(resolve?.response?.error?.code, ErrorCode.DISK_FULL);
     // Its client goes on with the number of the bucket that it has not used.
     await alice.must(lock(20), { request: alice.requestId() });
     assert.deepEqual(await held(), [20]);
@@ -154,7 +155,7 @@ describe("a call whose answer was lost, repeated while the leader's disk is full
     disk.full = true;
     await alice.refused(ErrorCode.DISK_FULL, options, { request, replay: true });
     disk.full = false;
-    await alice.refused(ErrorCode.REQUEST_MISMATCH, options, { request });
+    await alice.refused(ErrorCode.DISK_FULL, options, { request });
     assert.ok((await alice.must(options, { request: alice.requestId() })).open?.handle);
   });
 });

@@ -54,7 +54,8 @@ function effects(
 /** One row for each command that is remembered, or more. A command without one does not compile. */
 const CALLS: Record<
   // The end of a session ends what remembers it: a repeat hears that the session is unknown.
-  Exclude<Remembered, "closeSession">,
+  // A rejection has no arguments of its client: see one-outcome.test.ts.
+  Exclude<Remembered, "closeSession" | "rejectCall">,
   Readonly<Record<string, (scene: Scene) => Calls>>
 > = {
   openHandle: {

@@ -189,13 +189,14 @@ export class TortureWorld implements ClusterParts {
   }
 
   /** The client library, which comes back by itself after each failover. */
-  async library(name: string, channels = 1): Promise<Session> {
+  async library(name: string, channels = 1, identity = ""): Promise<Session> {
     const process = this.process();
     const gate = new Gate(this.sim, this.streams.clientNetwork(this.nextPlace++, process));
     const home = addressOf(this.node(HOME)?.id ?? 0);
     const session = await connectOver(gate.network, process.runtime(), {
       nodes: [home],
       clientName: name,
+      identity,
       deadlineMs: STEP_LIMIT_MS,
       witness: false,
       channels,

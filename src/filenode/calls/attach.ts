@@ -225,6 +225,7 @@ export async function sessionInfo(
     channels: session.channels.size,
     takesPuts,
     locksByName: core.has("locksByName"),
+    setsReadOnly: core.has("attributesByPath"),
     clusterUid: cluster?.uid ?? "",
   };
 }

@@ -37,7 +37,6 @@ export function openForAttributes(
   if (deleteOnClose) throw denied(path);
   if (session.handles.has(idKey(handleId)))
     throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, "the handle id was used before");
-  core.admit(session);
   const info = fileInfo(path, stat);
   session.attributeHandles.set(idKey(handleId), { share, info });
   const handle = { persistent: new Uint8Array(handleId), volatile: 1 };
@@ -55,7 +54,6 @@ export function callForAttributes(
   const key = targetOf(session, channel, request)?.key ?? "";
   const info = session.attributeHandles.get(key)?.info;
   if (info === undefined) return null;
-  core.admit(session);
   if (request.stat && !request.stat.descriptor) return { stat: { info } };
   if (!request.close) throw denied(info.path ?? "");
   session.attributeHandles.delete(key);

@@ -1,9 +1,10 @@
 import type { Ingress } from "../../access/exposure.js";
 import type { Take } from "../../coordinator/api.js";
+import { isInterim } from "../../wire/stored-responses.js";
 import type { Feature } from "../../state/versions.js";
-import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { classOf, ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { toBigInt, v1 } from "../../wire/index.js";
-import type { NodeCore } from "../core.js";
+import { type NodeCore, StateError } from "../core.js";
 import type { Caller } from "../resolution.js";
 import { closeDirectories } from "../resolve.js";
 import { idKey } from "../ids.js";
@@ -11,7 +12,14 @@ import { useLocally } from "../commit/local.js";
 import { modeOf } from "../commit/policy.js";
 import { awaitsReclaim, reclaimCommitted } from "../commit/reclaims.js";
 import type { SequenceTicket } from "../sessions/channel-sequence.js";
-import type { OpenHandle, OwnedSession, Running, SessionChannel } from "../sessions/sessions.js";
+import {
+  isSameId,
+  type OpenHandle,
+  type OwnedSession,
+  type Running,
+  type SessionChannel,
+} from "../sessions/sessions.js";
+import { shorten, utf8Bytes } from "../../wire/text.js";
 import { writeProtected } from "../../vfs/previous-versions.js";
 import { isInSnapshot } from "../../wire/paths.js";
 import { HANDLE_CALLS, type HandleCall, type HandleRow } from "../../access/table.js";
@@ -28,11 +36,16 @@ export interface Call extends Caller {
   readonly ingress?: Ingress | undefined;
   /** Identifies a mutating call permanently; null: its response is not cached. */
   readonly request: v1.IRequestId | null;
+  /** See `Fence.call_hash`. */
+  readonly hash: number;
   readonly channelSequence: number;
   /** It may be a replay: the client says so, or its outcome was found committed. */
   replay: boolean;
   /** One of its commands has been proposed before, in this run or one that its client knows of. */
   mayBeCommitted: boolean;
+  /** What this attempt knows the log to have under the request id. */
+  logHas: "nothing" | "success" | "rejection";
+  hasEndedSession: boolean;
   /** On the monotonic clock; undefined: none. */
   readonly deadlineMs: number | undefined;
   /** Of the parked command that this call waits for; zero: it does not wait. */
@@ -180,9 +193,73 @@ export async function executeToEnd(
     const done = await apart(call, () => end);
     call.parkedId = 0;
     if (done === null) continue;
+    noteResult(call, command, done);
     if (done.error) throw HoldfastError.fromDetail(done.error);
     return done;
   }
+}
+
+async function executeOnce(
+  core: NodeCore,
+  call: Call,
+  command: v1.ICommand,
+  take: Take,
+): Promise<v1.ICommandResult> {
+  call.mayBeCommitted = true;
+  try {
+    const result = await core.delegations.logged(call.session, command, () =>
+      core.execute(command, call.deadlineMs, take),
+    );
+    noteResult(call, command, result);
+    return result;
+  } catch (error) {
+    if (error instanceof StateError) noteResult(call, command, { error });
+    throw error;
+  }
+}
+
+/** Saves a call that the state has rejected a second commit. A replay may have been rejected before the state looked at its slot. */
+function noteResult(call: Call, command: v1.ICommand, result: v1.ICommandResult): void {
+  const [body] = Object.values(command) as { readonly request?: v1.IRequestId | null }[];
+  if (!body?.request || isInterim(result)) return;
+  if (!result.error) call.logHas = "success";
+  else if (!call.replay && classOf(result.error.code ?? 0) === "final") call.logHas = "rejection";
+}
+
+/** The fields by which a command is the one of this call, so that the state stores its response. */
+export function commandOf({ session, request, hash }: Call): {
+  fence: v1.IFence;
+  request: v1.IRequestId | null;
+} {
+  const fence = session.fence();
+  return { fence: hash === 0 ? fence : { ...fence, callHash: hash }, request };
+}
+
+/** Of each text of a stored error, in bytes: it may quote whatever a client has sent. */
+const STORED_TEXT_MAX = 3_000;
+
+export function rejectCommand(call: Call, error: HoldfastError, replaces = false): v1.ICommand {
+  const short = (text = "") => shorten(text, STORED_TEXT_MAX, utf8Bytes);
+  const stored = { ...error.toDetail(), message: short(error.message), next: short(error.extras.next) };
+  return { rejectCall: { ...commandOf(call), error: stored, replaces } };
+}
+
+/** Fails a call whose success the log has stored. The error takes its place, in one entry with the command that undoes the call. */
+export async function overrule(
+  core: NodeCore,
+  call: Call,
+  error: HoldfastError,
+  undo?: v1.ICommand,
+): Promise<never> {
+  const commands = undo ? [undo] : [];
+  if (call.request?.sequence && core.has("storedRejections")) commands.push(rejectCommand(call, error, true));
+  if (commands.length > 0) {
+    const { batch } = await core.execute({ batch: { commands, firstGuards: true } }, call.deadlineMs);
+    const failure = batch?.results?.[0]?.error;
+    if (failure) throw HoldfastError.fromDetail(failure);
+  }
+  call.logHas = "rejection";
+  throw error;
 }
 
 function parkedId(result: v1.ICommandResult): number {
@@ -219,15 +296,15 @@ export async function cancelParked(
 /** Cancels the call that waits under a request id. It may have come on an earlier connection, or at another node. */
 export async function cancelRequest(core: NodeCore, session: OwnedSession, id: v1.IRequestId): Promise<void> {
   const { pending } = await core.options.coordinator.query({ stale: true, sessionId: session.id });
-  const isMeant = ({ request }: v1.IPendingRecord) =>
-    (request?.slot ?? 0) === (id.slot ?? 0) && request?.sequence === id.sequence;
-  await cancelParked(core, { session, parkedId: pending?.find(isMeant)?.id ?? 0 });
+  await cancelParked(core, {
+    session,
+    parkedId: pending?.find(({ request }) => isSameId(request, id))?.id ?? 0,
+  });
 }
 
 /**
  * Runs an operation on a handle under the rules that hold for all of them: its row of the authorization table, channel sequence,
- * first use, lease and ownership before it starts and before its response. `modifying`: an older channel sequence stops it
- * (semantics.md B4).
+ * first use, lease and ownership. `modifying`: an older channel sequence stops it (semantics.md B4).
  */
 export async function onHandle<T>(
   core: NodeCore,
@@ -251,11 +328,9 @@ export async function onHandle<T>(
     ticket = await enter(core, call, handle, modifying);
     if (row.byWriter) await needWriter(core, call, handle);
     // Locks and changes go through the log, which records the use of the handle.
-    const result = await (row.is !== "query"
+    return await (row.is !== "query"
       ? handle.commitState.whileInDoubt(operation)
       : withFirstUse(core, handle, operation));
-    core.admit(call.session);
-    return result;
   } finally {
     call.counted.pop();
     handle.running.end();
@@ -321,87 +396,4 @@ function useCommand({ session, record, sequence }: OpenHandle): v1.ICommand {
   return {
     useHandle: { fence: session.fence(), handleId: record.id ?? null, channelSequence: sequence.current },
   };
-}
-
-/** Delay before a call that a full disk left undecided is retried. */
-const OPEN_RETRY_MS = 250;
-const NONE = new Uint8Array(0);
-
-/**
- * Executes a command that may hit a full disk. A leader whose disk is full rejects it before the log, without
- * checking what is committed. That is no outcome for a replay: told DISK_FULL, its client would believe that
- * it holds no lock, and hold one forever; and its next lock, with the same lock sequence, would be taken for
- * a replay and reported as granted. So the committed state is queried (semantics.md B6).
- */
-export async function executeOnce(
-  core: NodeCore,
-  call: Call,
-  command: v1.ICommand,
-  take: Take,
-): Promise<v1.ICommandResult> {
-  const asked = call.mayBeCommitted;
-  call.mayBeCommitted = true;
-  try {
-    return await core.delegations.logged(call.session, command, () =>
-      core.execute(command, call.deadlineMs, take),
-    );
-  } catch (thrown) {
-    const error = HoldfastError.from(thrown);
-    if (!asked || (call.request?.sequence ?? 0) === 0) throw error;
-    // An earlier replay has used the id up, and its client did not get the response.
-    if (error.code === ErrorCode.REQUEST_MISMATCH && (await useUp(core, call)))
-      throw new HoldfastError(
-        ErrorCode.DISK_FULL,
-        "the leader's disk was nearly full when the call was made",
-        {
-          next: "make the call again, with a new sequence number",
-        },
-      );
-    if (error.code !== ErrorCode.DISK_FULL) throw error;
-    if (await useUp(core, call)) throw error;
-    const result = await stored(core, call, error);
-    take(result);
-    return result;
-  }
-}
-
-/**
- * Consumes the request id with a no-op that needs no free space. True if no call has used it: no copy of the call
- * that is still in flight can use it now. False: the call is committed.
- */
-export async function useUp(core: NodeCore, call: Call, request = call.request): Promise<boolean> {
-  const cancelPending = { fence: call.session.fence(), request, pendingId: 0 };
-  const { error } = await core.options.coordinator.execute({ cancelPending }, call.deadlineMs);
-  if (error?.code === ErrorCode.REQUEST_MISMATCH) return false;
-  if (error && error.code !== ErrorCode.NO_CHANGE) throw HoldfastError.fromDetail(error);
-  return true;
-}
-
-/**
- * The cached response, where it equals the state's response to the replay. Not so for a call that is in
- * flight, one that was reset to run again before cluster version 13, or an open: on another connection its replay resumes the handle
- * (semantics.md B2, B6), which would otherwise not protect its file. These stay undecided until there is free
- * space.
- */
-async function stored(core: NodeCore, call: Call, full: HoldfastError): Promise<v1.ICommandResult> {
-  const { request, session, deadlineMs } = call;
-  const slotQuery = { sessionId: session.id, slot: request?.slot ?? 0 };
-  const response = await core.options.coordinator.query({ slot: slotQuery }, deadlineMs);
-  if (response.error) throw HoldfastError.fromDetail(response.error);
-  const slot = response.slots?.[0];
-  const ended = slot?.sequence === request?.sequence && slot?.underWay !== true;
-  const bytes = ended ? (slot?.result ?? NONE) : NONE;
-  const result: v1.ICommandResult = v1.CommandResult.decode(bytes);
-  if (result.error) throw HoldfastError.fromDetail(result.error);
-  if (bytes.length === 0 || result.open)
-    throw new HoldfastError(
-      ErrorCode.OUTCOME_UNKNOWN,
-      `the call may still be done; meanwhile ${full.message}`,
-      {
-        retryAfterMs: OPEN_RETRY_MS,
-      },
-    );
-  core.noteRevision(result.revision);
-  result.repeated = true;
-  return result;
 }

@@ -29,7 +29,6 @@ export async function keepForClaims(
 export async function claimCall(core: NodeCore, call: Call, request: v1.IOpenRequest): Promise<Reply> {
   const { session } = call;
   const persistent = request.claimedDelegation ?? new Uint8Array(0);
-  core.admit(session);
   if (findHandle(session, { persistent }) === undefined) await takeIn(core, session, persistent);
   const delegation = handleOf(session, { persistent });
   const { path, record } = delegation;
@@ -44,6 +43,5 @@ export async function claimCall(core: NodeCore, call: Call, request: v1.IOpenReq
   );
   const handle = findHandle(session, { persistent: open?.handle?.id ?? null });
   if (handle !== undefined) shareDescriptor(core, delegation, handle);
-  core.admit(session);
   return { open: openReply(open?.handle ?? {}, open ?? {}, null) };
 }

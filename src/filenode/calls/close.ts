@@ -1,4 +1,4 @@
-import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { classOf, ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
 import { perform, performEarly } from "../effects/runs.js";
@@ -11,12 +11,14 @@ import { baseName } from "../../vfs/paths.js";
 import { closeLocally, noteWritten } from "../commit/local.js";
 import {
   type Call,
+  commandOf,
   executeToEnd,
   findByPersistentId,
   findHandle,
   needFeature,
   needPosix,
   notOnThisConnection,
+  overrule,
   type Reply,
 } from "./call.js";
 import { flush } from "./io.js";
@@ -27,7 +29,6 @@ import { recentStat, statOfHandle } from "./open-reply.js";
  * gone here; the state knows it by its request id and the handle's tombstone (semantics.md B5).
  */
 export async function closeCall(core: NodeCore, call: Call, request: v1.ICloseRequest): Promise<Reply> {
-  core.admit(call.session);
   if (request.ifOpenSequence) needPosix(call.session, "an open sequence");
   if (request.revoke || request.freeRevoked) return endNfsDelegation(core, call, request);
   const handle = findHandle(call.session, request.handle);
@@ -48,7 +49,6 @@ async function endNfsDelegation(core: NodeCore, call: Call, request: v1.ICloseRe
   const handleId = request.handle?.persistent ?? null;
   if (request.freeRevoked) {
     await core.execute({ closeHandle: { fence: session.fence(), handleId, freeRevoked: true } });
-    core.admit(session);
   } else {
     // The close waits while the session is frozen, and so must not count as a call in flight.
     void handleClosing(core, { sessionId: session.id, handleId, text: "its client did not return it" });
@@ -167,19 +167,23 @@ async function closeOnce(
   const removal = { kind: v1.EffectKind.EFFECT_DELETE, handle };
   const early = handle && modeOf(core, "effect", removal) === "defer" ? { early: true } : {};
   const result = await core.execute(
-    { closeHandle: { request: call.request, ...early, ...closeHandle } },
+    { closeHandle: { ...early, ...closeHandle, ...commandOf(call) } },
     call.deadlineMs,
   );
   if (handle !== undefined) dropHandle(core, handle);
   const close = result.close ?? {};
   const isRepeat = result.repeated || close.repeated;
   if (close.perform && close.effect)
-    await (isRepeat ? perform : performEarly)(core, close.effect, call.session);
+    await (isRepeat ? perform : performEarly)(core, close.effect, call.session).catch((thrown: unknown) => {
+      const error = HoldfastError.from(thrown);
+      if (classOf(error.code) !== "final" || error.code === ErrorCode.NO_CHANGE) throw error;
+      // The handle is closed, and its client has to learn that the file stays.
+      return overrule(core, call, error);
+    });
   const stored = close.closeResult;
   if (stored && stored.length > 0) info = v1.FileInfo.decode(stored);
   // By now this node has heard of what other clients did before the close.
   if (handle && recent && !close.perform && !core.options.isUntouched(handle.record, recent.revision))
     info = (await infoOf(locate(core, handle))) ?? info;
-  core.admit(call.session);
   return { close: { info } };
 }

@@ -4,7 +4,6 @@ import type { NodeCore } from "../core.js";
 import { closeDirectories } from "../resolve.js";
 import { dropSession } from "../sessions/load-session.js";
 import { rejectWhileFrozen } from "../sessions/release.js";
-import { asAttempt } from "./attempts.js";
 import { callForAttributes } from "./attribute-handle.js";
 import { apart, type Call, rejectWhileEnding, type Reply } from "./call.js";
 import { checkTime, setInfoCall, statCall } from "./info.js";
@@ -26,9 +25,10 @@ import { openCall } from "./open.js";
 import { reconnectCall } from "./reconnect.js";
 import { callUnlogged, openUnlogged } from "./unlogged-read.js";
 import { putCall, stageCall } from "./put.js";
-import { recordedIfRejected, resolveCall } from "./outcome.js";
+import { resolveCall } from "./outcome.js";
 import { authorize } from "./rights.js";
 import { lookupCall } from "./security.js";
+import { serve } from "./serve.js";
 import { setHandleCall } from "./set-handle.js";
 import { allocateCall, rangesCall, zeroCall } from "./sparse.js";
 
@@ -38,15 +38,15 @@ export async function dispatch(core: NodeCore, call: Call, request: v1.IFileRequ
   if (!request.closeSession) rejectWhileEnding(call.session);
   call.session.running.begin();
   call.counted.push(call.session.running);
-  if (call.request?.sequence) call.session.identified.add(call);
+  if (!request.read && (!request.write || request.write.append)) call.session.calls.add(call);
   core.nfsRecalls.began(call);
   try {
-    const allowed = authorize(core, call, request);
-    return await asAttempt(call, () => (call.session.record.posix ? runPosix : run)(core, call, allowed));
+    const handler = call.session.record.posix ? runPosix : run;
+    return await serve(core, call, () => handler(core, call, authorize(core, call, request)));
   } finally {
     core.nfsRecalls.ended(call);
     closeDirectories(call);
-    call.session.identified.delete(call);
+    call.session.calls.delete(call);
     call.session.running.end();
   }
 }
@@ -72,8 +72,7 @@ function run(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Repl
   if (request.read) return readCall(core, call, request.read);
   if (request.open?.claimedDelegation?.length && call.authSys) return claimCall(core, call, request.open);
   if (request.open?.inPassing) return openUnlogged(core, call, request.open);
-  const { open } = request;
-  if (open) return recordedIfRejected(core, call, () => openCall(core, call, open));
+  if (request.open) return openCall(core, call, request.open);
   if (request.close) return closeCall(core, call, request.close);
   if (request.lock) return lockCall(core, call, request.lock);
   if (request.posixLock) return posixLockCall(core, call, request.posixLock);
@@ -83,29 +82,24 @@ function run(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Repl
   if (request.reconnect) return reconnectCall(core, call, request.reconnect);
   if (request.list) return listCall(core, call, request.list);
   if (request.setInfo) return setInfoCall(core, call, request.setInfo);
-  const { rename, link, put } = request;
-  if (rename) return recordedIfRejected(core, call, () => renameCall(core, call, rename));
+  if (request.rename) return renameCall(core, call, request.rename);
   if (request.remove?.tree) return removeTreeCall(core, call, request.remove);
-  const { remove, setAttributes } = request;
-  // A removal that is replayed does not find the file that it expects.
-  if (remove && call.expected) return recordedIfRejected(core, call, () => removeCall(core, call, remove));
-  if (remove) return removeCall(core, call, remove);
-  if (setAttributes)
-    return recordedIfRejected(core, call, () => setAttributesCall(core, call, setAttributes));
+  if (request.remove) return removeCall(core, call, request.remove);
+  if (request.setAttributes) return setAttributesCall(core, call, request.setAttributes);
   if (request.symlink) return symlinkCall(core, call, request.symlink);
   if (request.mknod) return mknodCall(core, call, request.mknod);
   if (request.locate) return locateCall(core, call, request.locate);
   if (request.handleState) return handleStateCall(core, call, request.handleState);
   if (request.setClientRecord) return setClientRecordCall(core, call, request.setClientRecord);
   if (request.makeDirectory) return makeDirectoryCall(core, call, request.makeDirectory);
-  if (link) return recordedIfRejected(core, call, () => linkCall(core, call, link));
+  if (request.link) return linkCall(core, call, request.link);
   if (request.flush) return flushCall(core, call, request.flush);
   if (request.zero) return zeroCall(core, call, request.zero);
   if (request.allocate) return allocateCall(core, call, request.allocate);
   if (request.ranges) return rangesCall(core, call, request.ranges);
   if (request.setHandle) return setHandleCall(core, call, request.setHandle);
   if (request.stage) return stageCall(core, call, request.stage);
-  if (put) return recordedIfRejected(core, call, () => putCall(core, call, put));
+  if (request.put) return putCall(core, call, request.put);
   if (request.fetch) return fetchCall(core, call, request.fetch);
   if (request.ackLease) return ackLeaseCall(core, call, request.ackLease);
   if (request.space) return spaceCall(core, call, request.space);
@@ -118,7 +112,6 @@ function run(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Repl
 // Its handles close with it; deletes that this triggers come as events.
 async function closeSessionCall(core: NodeCore, call: Call): Promise<Reply> {
   const { session } = call;
-  core.admit(session);
   session.ending += 1;
   let failure: HoldfastError | null | undefined;
   try {
@@ -132,6 +125,7 @@ async function closeSessionCall(core: NodeCore, call: Call): Promise<Reply> {
   } finally {
     session.ending -= 1;
   }
+  call.hasEndedSession = true;
   dropSession(core, session);
   if (failure) throw failure;
   return { done: {} };

@@ -2,7 +2,7 @@ import type { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
 import { mayWrite, takeHandle } from "../files/handles.js";
 import { noteWritten } from "../commit/local.js";
-import { type Call, executeToEnd, handleOf, needPosix, type Reply } from "./call.js";
+import { type Call, commandOf, executeToEnd, handleOf, needPosix, type Reply } from "./call.js";
 import { openReply } from "./open-reply.js";
 
 /** Narrows a handle of a POSIX session. If it gives up writing, its writes end first, as for a close. */
@@ -13,7 +13,6 @@ export async function downgradeCall(
 ): Promise<Reply> {
   const { session } = call;
   needPosix(session, "downgrade");
-  core.admit(session);
   const handle = handleOf(session, request.handle);
   const desiredAccess = request.desiredAccess ?? 0;
   const endsWrites = mayWrite(handle.record) && !mayWrite({ grantedAccess: desiredAccess });
@@ -21,8 +20,7 @@ export async function downgradeCall(
   try {
     if (endsWrites) await handle.running.drained();
     const downgradeHandle = {
-      fence: session.fence(),
-      request: call.request,
+      ...commandOf(call),
       handleId: handle.record.id ?? null,
       desiredAccess,
       shareMode: request.shareMode ?? null,
@@ -31,7 +29,6 @@ export async function downgradeCall(
     const take = (result: v1.ICommandResult) => takeHandle(core, session, result);
     const { open } = await executeToEnd(core, call, { downgradeHandle }, take);
     if (endsWrites && !handle.unmodified) noteWritten(core, handle);
-    core.admit(session);
     return { open: openReply(open?.handle ?? {}, open ?? {}, null) };
   } finally {
     if (endsWrites) handle.closing -= 1;

@@ -8,7 +8,7 @@ import { gatedVfs, perform, performEarly } from "../effects/runs.js";
 import { effectReply } from "../effects/outcome.js";
 import type { Performed } from "../effects/table.js";
 import type { OpenHandle } from "../sessions/sessions.js";
-import { type Call, type Reply, executeToEnd } from "./call.js";
+import { type Call, commandOf, type Reply, executeToEnd } from "./call.js";
 import { changeLocally } from "../commit/local.js";
 import { modeOf } from "../commit/policy.js";
 
@@ -110,8 +110,7 @@ export async function effectOnce(core: NodeCore, call: Call, requested: EffectRe
   }
   handle?.commitState.effectLogged();
   const beginEffect: v1.IBeginEffect = {
-    fence: call.session.fence(),
-    request: call.request,
+    ...commandOf(call),
     channelSequence: call.channelSequence,
     effect: effectRecord(call, requested),
     ...(mode === "defer" ? { early: true } : {}),

@@ -23,7 +23,6 @@ const OPEN_AT_ONCE = 16;
  * exclusive open would be granted.
  */
 export async function fetchCall(core: NodeCore, call: Call, request: v1.IFetchRequest): Promise<Reply> {
-  core.admit(call.session);
   const share = request.share ?? "";
   resolveShare(core, core.identityOf(call.session), share, "read");
   const forRestore = request.forRestore && call.session.identity?.isOperator && core.has("restoringPuts");
@@ -45,7 +44,6 @@ export async function fetchCall(core: NodeCore, call: Call, request: v1.IFetchRe
         ),
       }
     : await fetch(path, limits.chunkBytesMax);
-  core.admit(call.session);
   return { fetched };
 }
 

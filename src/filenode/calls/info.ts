@@ -13,19 +13,31 @@ import { checkDeletable } from "../../vfs/permissions.js";
 import { modeOf } from "../commit/policy.js";
 import { deletePendingCommitted } from "../commit/sole.js";
 import type { OpenHandle } from "../sessions/sessions.js";
-import { type Call, handleOf, needFeature, onHandle, position, type Reply, executeToEnd } from "./call.js";
-import { effectCall, untilNotOvertaken, throughHandle } from "./effect.js";
+import {
+  type Call,
+  commandOf,
+  handleOf,
+  needFeature,
+  needPosix,
+  onHandle,
+  overrule,
+  position,
+  type Reply,
+  executeToEnd,
+} from "./call.js";
+import { effectCall, effectOnce, untilNotOvertaken, throughHandle } from "./effect.js";
 import { statOfHandle } from "./open-reply.js";
 import { needAccess } from "./handle-access.js";
 import { allocate, setSparse } from "./sparse.js";
 import { blockAllWrites, withWriteBarrier } from "./barrier.js";
 import { descriptorFor, setSecurity } from "./security.js";
 import { setWriteTime } from "./write-time.js";
-import { atPath, hasEntries, mustLocate } from "../files/locate.js";
+import { atPath, hasEntries, type Located, mustLocate } from "../files/locate.js";
 import { type HandleCall, WRITES_DATA } from "../../access/table.js";
 import { mapGeneric } from "../../acl/rights.js";
 import type { VfsStat } from "../../vfs/api.js";
 import { readLink } from "../../vfs/directory.js";
+import { withReadOnly } from "../effects/attributes.js";
 import { orIfMoved } from "../files/expected.js";
 import { entryOf } from "../permissions.js";
 import { checkStillRemovable, isKeptByReadOnly, isReadOnlyFor, shownPath, withinModes } from "./modes.js";
@@ -62,7 +74,6 @@ export async function statCall(core: NodeCore, call: Call, request: v1.IStatRequ
 }
 
 async function statByPath(core: NodeCore, call: Call, request: v1.IStatRequest): Promise<Reply> {
-  core.admit(call.session);
   const needed =
     (request.descriptor ? access.readControl : 0) | (request.needsAccess ?? 0) | access.readAttributes;
   const resolved = await resolve(core, call, request, {
@@ -85,7 +96,6 @@ async function statByPath(core: NodeCore, call: Call, request: v1.IStatRequest):
   const tellsId = stat.posix && stat.directory && !call.expected?.fileId;
   if (tellsId && (await core.directoryIndexOf(share).add(vfs, [{ path, stat }])).size > 0)
     throw changedMeanwhile(path);
-  core.admit(call.session);
   return { stat: reply };
 }
 
@@ -143,6 +153,7 @@ export function missing(path: string): never {
 
 /** Sets delete pending, the end of the file, attributes or the modification time. */
 export function setInfoCall(core: NodeCore, call: Call, request: v1.ISetInfoRequest): Promise<Reply> {
+  if (!request.handle && request.share) return setAttributesByPath(core, call, request);
   const handle = handleOf(call.session, request.handle);
   const { deleteOnClose, endOfFile, security, sparse, allocation, copyOf: source } = request;
   const as = (name: HandleCall, set: () => Promise<Reply>) => onHandle(core, call, handle, name, set);
@@ -170,7 +181,7 @@ async function setDisposition(
   const isEmpty = async () => !stat?.directory || !(await hasEntries(core, handle));
   const target = { fence: call.session.fence(), handleId: handle.record.id ?? null };
   const command = copyOf(target, {
-    request: call.request,
+    ...commandOf(call),
     delete: pending,
     observed: observed(stat, revision),
     directoryEmpty: await isEmpty(),
@@ -184,8 +195,11 @@ async function setDisposition(
   await executeToEnd(core, call, { setDisposition: command });
   if (!pending || (await isEmpty())) return { done: {} };
   // A file was made in it since it was listed. The delete would fail at the close, of which no client hears.
-  await core.execute({ setDisposition: { ...target, delete: false } }, call.deadlineMs);
-  throw new HoldfastError(ErrorCode.DIRECTORY_NOT_EMPTY, `${handle.share}:${handle.path} is not empty`);
+  const error = new HoldfastError(
+    ErrorCode.DIRECTORY_NOT_EMPTY,
+    `${handle.share}:${handle.path} is not empty`,
+  );
+  return overrule(core, call, error, { setDisposition: { ...target, delete: false } });
 }
 
 /** Returns the stat by which the state is to judge the delete. */
@@ -229,22 +243,60 @@ async function setEnd(core: NodeCore, call: Call, handle: OpenHandle, endOfFile:
 }
 
 /**
- * With `attributes`, read-only takes a directory's write bits on the storage, which keeps out all users and the nodes. That takes the
- * right to change its permissions, and is never done to a share's root, nor where it would destroy a mode that counts.
- * Otherwise it is only shown, as with `basic`.
+ * Read-only takes a directory's write bits on the storage, which keeps out all users and the nodes. That takes the right to change its
+ * permissions, and is never done to a share's root, nor where it would destroy a mode that counts. Otherwise it is only shown.
  */
 async function withoutLockout(
   core: NodeCore,
   call: Call,
-  handle: OpenHandle,
-  request: v1.ISetInfoRequest,
+  { share, vfs }: Place,
+  locate: () => Promise<Located>,
+  change: v1.ISetInfoRequest,
 ): Promise<v1.ISetInfoRequest> {
-  const attributes = request.attributes ?? 0;
-  if (!handle.record.directory || (attributes & Attribute.READ_ONLY) === 0) return request;
-  if (core.aclMode(handle.share) === "modes") return { basic: { attributes } };
-  const { path, stat } = await mustLocate(core, handle);
-  const rights = await maximalAccess(core, call, { share: handle.share, vfs: handle.vfs, path }, stat);
-  return path !== "" && (rights & access.writeDac) !== 0 ? request : { basic: { attributes } };
+  if (!change.basic?.readOnly && !((change.attributes ?? 0) & Attribute.READ_ONLY)) return change;
+  const { path, stat } = await locate();
+  if (!stat.directory) return change;
+  const mayLock = path !== "" && core.aclMode(share) !== "modes";
+  if (mayLock && (await maximalAccess(core, call, { share, vfs, path }, stat)) & access.writeDac)
+    return change;
+  const attributes = change.attributes ?? withReadOnly(stat.marks ?? 0, true);
+  return { basic: { ...change.basic, readOnly: null, attributes } };
+}
+
+type Place = Pick<Resolved, "share" | "vfs">;
+
+/** The part of a request that its effect records. */
+function changeOf(core: NodeCore, { attributes, modifiedMs, basic }: v1.ISetInfoRequest): v1.ISetInfoRequest {
+  if (attributes !== null && attributes !== undefined) return { attributes };
+  if (modifiedMs !== null && modifiedMs !== undefined)
+    return { modifiedMs: position(modifiedMs, "modification time") };
+  if (!basic) throw new HoldfastError(ErrorCode.INVALID_PARAMETER, "set_info names nothing to set");
+  for (const time of [basic.modified, basic.accessed, basic.created]) checkTime(time);
+  if (typeof basic.readOnly === "boolean") {
+    needFeature(core, "attributesByPath", "changes of read-only alone");
+    if (basic.attributes)
+      throw new HoldfastError(ErrorCode.INVALID_PARAMETER, "set_info has both read_only and attributes");
+  }
+  const { archived, ...rest } = basic;
+  return { basic: archived ? { ...rest, archived } : rest };
+}
+
+/** Null: nothing is left to change. */
+async function allowedChange(
+  core: NodeCore,
+  call: Call,
+  place: Place,
+  locate: () => Promise<Located>,
+  asked: v1.ISetInfoRequest,
+): Promise<v1.ISetInfoRequest | null> {
+  const change = await withoutLockout(core, call, place, locate, changeOf(core, asked));
+  return withinModes(core, call, place, locate, change);
+}
+
+function attributesEffect(core: NodeCore, share: string, change: v1.ISetInfoRequest) {
+  const description = v1.SetInfoRequest.encode(change).finish();
+  const labels = unchangedLabels(core, share);
+  return { kind: v1.EffectKind.EFFECT_SET_ATTRIBUTES, isIdempotent: true, description, labels };
 }
 
 async function setAttributes(
@@ -253,25 +305,42 @@ async function setAttributes(
   handle: OpenHandle,
   asked: v1.ISetInfoRequest,
 ): Promise<Reply> {
-  const request = await withoutLockout(core, call, handle, asked);
-  const change: v1.ISetInfoRequest = {};
-  if (request.attributes !== null && request.attributes !== undefined) change.attributes = request.attributes;
-  else if (request.modifiedMs !== null && request.modifiedMs !== undefined)
-    change.modifiedMs = position(request.modifiedMs, "modification time");
-  else if (request.basic) {
-    needFeature(core, "basicInformation", "changes of several attributes at once");
-    const { modified, accessed, created } = request.basic;
-    for (const time of [modified, accessed, created]) checkTime(time);
-    const { archived, ...basic } = request.basic;
-    change.basic = archived && core.has("archiveAttribute") ? { ...basic, archived } : basic;
-  } else throw new HoldfastError(ErrorCode.INVALID_PARAMETER, "set_info names nothing to set");
-  const allowed = await withinModes(core, call, handle, change);
-  if (allowed === null || (await setWriteTime(core, call, handle, allowed))) return { done: {} };
+  const change = await allowedChange(core, call, handle, () => mustLocate(core, handle), asked);
+  if (change === null || (await setWriteTime(core, call, handle, change))) return { done: {} };
   return effectCall(core, call, async () => ({
-    kind: v1.EffectKind.EFFECT_SET_ATTRIBUTES,
-    isIdempotent: true,
+    ...attributesEffect(core, handle.share, change),
     ...throughHandle(handle),
-    description: v1.SetInfoRequest.encode(allowed).finish(),
-    labels: unchangedLabels(core, handle.share),
   }));
+}
+
+/** No handle stands for the call, so the file cannot get another name, or stay delete pending, between its steps. */
+function setAttributesByPath(core: NodeCore, call: Call, request: v1.ISetInfoRequest): Promise<Reply> {
+  needFeature(core, "attributesByPath", "changes of attributes by path");
+  needPosix(call.session, "set_info by path", false);
+  const wanted = {
+    use: "write",
+    access: access.writeAttributes,
+    allowsRoot: true,
+    allowsStream: true,
+  } as const;
+  return untilNotOvertaken(core, call, async () => {
+    const seenRevision = core.revision;
+    const file = await resolve(core, call, request, wanted);
+    const { share, vfs, path } = file;
+    const stat = file.stat ?? missing(path);
+    const change = await allowedChange(core, call, file, async () => ({ path, stat }), {
+      basic: request.basic ?? null,
+    });
+    if (change === null) return { done: {} };
+    const { fileId, directory } = stat;
+    return effectOnce(core, call, {
+      ...attributesEffect(core, share, change),
+      share,
+      vfs,
+      path,
+      fileId,
+      directory,
+      seenRevision,
+    });
+  });
 }

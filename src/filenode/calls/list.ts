@@ -44,7 +44,6 @@ export async function listCall(core: NodeCore, call: Call, request: v1.IListRequ
 }
 
 async function listByPath(core: NodeCore, call: Call, request: v1.IListRequest): Promise<Reply> {
-  core.admit(call.session);
   const wanted = { use: "read", access: access.readData, allowsRoot: true } as const;
   const resolved = await resolve(core, call, request, wanted);
   // A directory that appears now has not been authorized.
@@ -114,7 +113,6 @@ async function listDirectory(
   };
   if (request.names?.length) {
     const entries = await entriesOf(await possibleNames(vfs, path, request.names));
-    core.admit(call.session);
     return { list: { entries } };
   }
   const limitMax = request.namesOnly && !isHiding ? limits.namesPageMax : limits.pageMax;
@@ -132,7 +130,6 @@ async function listDirectory(
     const names = containing === "" ? read : read.filter((name) => folded(name).includes(containing));
     const entries = await entriesOf(names);
     after = read.at(-1) ?? after;
-    core.admit(call.session);
     if (more && (kept === null || isHiding) && entries.length === 0) continue;
     // The last name that was read may be a hidden one.
     if (isHiding) after = entries.at(-1)?.name ?? request.after ?? "";

@@ -4,7 +4,7 @@ import { toBigInt, U64_MAX, type v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import type { NodeCore } from "../core.js";
 import { resolveShare } from "../resolve.js";
-import { type Call, handleOf, needPosix, onHandle, type Reply, executeToEnd } from "./call.js";
+import { type Call, commandOf, handleOf, needPosix, onHandle, type Reply, executeToEnd } from "./call.js";
 import { closeOrphans, inWayOfLock } from "./orphans.js";
 import { findById } from "./posix-names.js";
 
@@ -21,8 +21,7 @@ export function lockCall(core: NodeCore, call: Call, request: v1.ILockRequest): 
     if (!request.elements?.[0]?.unlock) await closeOrphans(core, call, inWayOfLock(handle));
     const omitHeld = !!request.omitHeld && core.has("lockRecords");
     const lock: v1.ILock = {
-      fence: call.session.fence(),
-      request: call.request,
+      ...commandOf(call),
       handleId: handle.record.id ?? null,
       sequenceIndex: request.sequenceIndex ?? 0,
       sequenceNumber: request.sequenceNumber ?? 0,
@@ -44,7 +43,7 @@ export function posixLockCall(core: NodeCore, call: Call, request: v1.IPosixLock
   const elements = [{ ...range, unlock: request.unlock ?? false, failImmediately: !request.wait }];
   return onHandle(core, call, handle, rowOf(elements), async () => {
     handle.commitState.endSole();
-    const lock = { fence: call.session.fence(), request: call.request, handleId: handle.record.id ?? null };
+    const lock = { ...commandOf(call), handleId: handle.record.id ?? null };
     const { channelSequence } = call;
     const result = await executeToEnd(core, call, { lock: { ...lock, owner, elements, channelSequence } });
     await handle.openFile.settled();
@@ -56,7 +55,6 @@ export function posixLockCall(core: NodeCore, call: Call, request: v1.IPosixLock
 export async function testLockCall(core: NodeCore, call: Call, request: v1.ITestLockRequest): Promise<Reply> {
   const { session } = call;
   needPosix(session, "test_lock");
-  core.admit(session);
   const share = request.share ?? "";
   resolveShare(core, core.identityOf(session), share, "read");
   const lock = {
@@ -69,7 +67,6 @@ export async function testLockCall(core: NodeCore, call: Call, request: v1.ITest
   if (error) throw HoldfastError.fromDetail(error);
   const isHidden =
     !!conflict && core.aclMode(share) !== "off" && !(await maySee(core, call, share, lock.fileId));
-  core.admit(session);
   return { testLock: { conflict: isHidden ? null : (conflict ?? null) } };
 }
 
@@ -99,7 +96,6 @@ function rowOf(elements: readonly v1.ILockElement[]): HandleCall {
 
 /** Acknowledges a lease break. */
 export async function ackLeaseCall(core: NodeCore, call: Call, request: v1.IAckLeaseRequest): Promise<Reply> {
-  core.admit(call.session);
   const { lease } = await core.execute(
     {
       ackLease: {
@@ -116,6 +112,5 @@ export async function ackLeaseCall(core: NodeCore, call: Call, request: v1.IAckL
     const file = core.files.find(lease.share ?? "", lease.fileId ?? "");
     if (file !== undefined) file.leaseGrants += 1;
   }
-  core.admit(call.session);
   return { done: {} };
 }

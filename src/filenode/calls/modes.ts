@@ -8,7 +8,8 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { fileOfStream, isRemoved } from "../../wire/paths.js";
 import type { NodeCore } from "../core.js";
-import { atPath, mustLocate } from "../files/locate.js";
+import { withReadOnly } from "../effects/attributes.js";
+import { atPath, type Located } from "../files/locate.js";
 import { entryOf } from "../permissions.js";
 import { modesIn, modesOn, permissionsOn } from "../authorize.js";
 import type { Caller, Resolved } from "../resolution.js";
@@ -118,19 +119,25 @@ export async function isOfAnotherUser({
 export async function withinModes(
   core: NodeCore,
   caller: Caller,
-  handle: OpenHandle,
+  place: Pick<Resolved, "share" | "vfs">,
+  locate: () => Promise<Located>,
   change: v1.ISetInfoRequest,
 ): Promise<v1.ISetInfoRequest | null> {
-  if (core.aclMode(handle.share) !== "modes") return change;
-  const { path, stat } = await mustLocate(core, handle);
-  if (!(await isOfAnotherUser({ permissions: await permissionsOn(core, caller, handle), path, stat })))
+  if (core.aclMode(place.share) !== "modes") return change;
+  const { path, stat } = await locate();
+  if (!(await isOfAnotherUser({ permissions: await permissionsOn(core, caller, place), path, stat })))
     return change;
-  const attributes = change.attributes ?? (change.basic?.attributes || null);
+  const { readOnly } = change.basic ?? {};
+  const attributes =
+    typeof readOnly === "boolean"
+      ? withReadOnly(stat.marks ?? 0, readOnly)
+      : (change.attributes ?? (change.basic?.attributes || null));
   if (attributes === null) return null;
   if (stat.readOnly || attributes & Attribute.READ_ONLY)
     throw new HoldfastError(
       ErrorCode.ACCESS_DENIED,
       `/${path}: only its owner may change whether it is read-only`,
     );
+  if (typeof readOnly === "boolean") return null;
   return change.basic ? { basic: { attributes, archived: change.basic.archived ?? null } } : change;
 }

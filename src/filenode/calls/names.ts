@@ -13,7 +13,6 @@ import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, handleOf, needPosix, onHandle, type Reply } from "./call.js";
 import { type EffectRequest, effectCall, throughHandle } from "./effect.js";
 import { closeOrphans, inWayOfName } from "./orphans.js";
-import { firstResponseOf, recordedIfRejected } from "./outcome.js";
 import { labelsOfNew } from "./posix-change.js";
 import { stagedFiles } from "./staged-files.js";
 import { MAKES_DIRECTORY, needPuts, stagedId } from "./put.js";
@@ -54,23 +53,23 @@ async function renameByPath(
 ): Promise<Reply> {
   let renamedFileId = "";
   const reply = await byPath(core, call, request, DELETES, async ({ vfs, share, path, stat, parentStat }) => {
-    const source = await existing(core, call, path, stat);
-    renamedFileId = source === null || source.directory ? "" : source.fileId;
+    const source = existing({ path, stat });
+    renamedFileId = source.directory ? "" : source.fileId;
     const target = await newName({
       vfs,
       share,
       path,
       parentStat,
-      fileId: source?.fileId ?? "",
-      directory: !!source?.directory,
+      fileId: source.fileId,
+      directory: source.directory,
       special: isSpecial(source),
     });
     return {
       kind: v1.EffectKind.EFFECT_RENAME,
       share,
       path,
-      fileId: source?.fileId ?? "",
-      directory: source?.directory ?? false,
+      fileId: source.fileId,
+      directory: source.directory,
       ...target,
       ...(target.asked ? { asked: { ...target.asked, path: request.path ?? "" } } : {}),
     };
@@ -106,7 +105,7 @@ function linkByPath(core: NodeCore, call: Call, request: v1.ILinkRequest): Promi
     request,
     { use: "write", access: core.aclMode(request.share ?? "") === "modes" ? 0 : access.writeData },
     async ({ vfs, share, path, stat }) => {
-      const { fileId = "", directory = false } = (await existing(core, call, path, stat)) ?? {};
+      const { fileId, directory } = existing({ path, stat });
       if (directory)
         throw new HoldfastError(ErrorCode.FILE_IS_A_DIRECTORY, `${path}: a directory has one name only`);
       const target = await newName({ vfs, share, path, fileId, directory, special: isSpecial(stat) });
@@ -186,11 +185,11 @@ function newNameOf(
           `${source.path} is a symbolic link to ${targetPath}, which it would destroy`,
         );
     }
-    if (source.fileId !== "") await modesIn(permissions)?.checkNewName(source, targetPath, isLink);
+    await modesIn(permissions)?.checkNewName(source, targetPath, isLink);
     const targetFileId = await (call.session.record.posix
       ? posixTargetOf({ vfs, share: source.share, path: targetPath, permissions }, source, target, replace)
       : targetOf(vfs, source, targetPath, target, replace));
-    const leaves = source.fileId !== "" && !source.special && parentOf(targetPath) !== parentOf(source.path);
+    const leaves = !source.special && parentOf(targetPath) !== parentOf(source.path);
     return {
       vfs,
       descriptor: leaves ? await aclsIn(permissions)?.attributeIfInherited(source) : null,
@@ -221,8 +220,7 @@ async function targetOf(
 ): Promise<string> {
   if (target === null) return "";
   if (target.fileId === fileId) return (await sameEntry(vfs, path, targetPath)) ? "" : fileId;
-  // A replay without a source replaces nothing.
-  if (replace && fileId !== "" && (target.directory || target.readOnly))
+  if (replace && (target.directory || target.readOnly))
     throw new HoldfastError(
       // Linux makes EEXIST of it, by which programs that publish a directory know that another was first.
       directory && target.directory ? ErrorCode.OBJECT_NAME_COLLISION : ErrorCode.ACCESS_DENIED,
@@ -239,7 +237,7 @@ async function posixTargetOf(
   target: VfsStat | null,
   replace: boolean,
 ): Promise<string> {
-  if (target === null || !replace || fileId === "") return target?.fileId ?? "";
+  if (target === null || !replace) return target?.fileId ?? "";
   if (target.fileId === fileId) return (await sameEntry(at.vfs, path, at.path)) ? "" : fileId;
   await checkMayGo(at, target, directory).catch((error: unknown) => {
     // The state rejects what was seen of a target that has gone since, and the call begins again.
@@ -255,14 +253,14 @@ async function posixTargetOf(
 export function removeCall(core: NodeCore, call: Call, request: v1.IRemoveRequest): Promise<Reply> {
   let found = { share: "", path: "" };
   return byPath(core, call, request, DELETES, async (resolved) => {
-    const { share, path, stat } = (found = resolved);
-    const there = await existing(core, call, path, stat);
-    if (there !== null) await checkMayGo(resolved, there, request.directory ?? false);
+    const { share, path } = (found = resolved);
+    const there = existing(resolved);
+    await checkMayGo(resolved, there, request.directory ?? false);
     return {
       kind: v1.EffectKind.EFFECT_DELETE,
       share,
       path,
-      fileId: there?.fileId ?? "",
+      fileId: there.fileId,
       directory: request.directory ?? false,
     };
   }).catch((error: unknown) => {
@@ -356,17 +354,9 @@ export async function makeDirectoryCall(
   });
 }
 
-/**
- * The file that a call removes or renames. Null: it is gone, but the first attempt of this replay may have taken it, and the
- * state has its response.
- */
-export async function existing(
-  core: NodeCore,
-  call: Call,
-  path: string,
-  stat: VfsStat | null,
-): Promise<VfsStat | null> {
-  if (stat === null && (await firstResponseOf(core, call)) === null) throw noSuchName(path);
+/** The file that a call removes or renames. */
+export function existing({ path, stat }: Pick<Resolved, "path" | "stat">): VfsStat {
+  if (stat === null) throw noSuchName(path);
   return stat;
 }
 
@@ -375,29 +365,24 @@ function noSuchName(path: string): HoldfastError {
 }
 
 /** Runs an effect on a path, which is resolved again for each try. */
-export async function byPath(
+export function byPath(
   core: NodeCore,
   call: Call,
   request: Named & Pick<v1.IMakeDirectoryRequest, "parentLeaseKey" | "posix" | "original">,
   wanted: Wanted,
   prepare: (resolved: Resolved) => Promise<EffectRequest>,
 ): Promise<Reply> {
-  core.admit(call.session);
-  const attempt = () =>
-    effectCall(core, call, async (seenRevision) => {
-      const resolved = await resolve(core, call, request, wanted);
-      return {
-        vfs: resolved.vfs,
-        ...(request.ignoreCase ? { asked: { path: resolved.asked } } : {}),
-        ...(await prepare(resolved)),
-        labels: wanted.creates
-          ? await labelsFor(core, call, resolved, wanted.creates === "directory", request)
-          : null,
-        parentKey: request.parentLeaseKey ?? null,
-        seenRevision,
-      };
-    });
-  const reply = await recordedIfRejected(core, call, attempt);
-  core.admit(call.session);
-  return reply;
+  return effectCall(core, call, async (seenRevision) => {
+    const resolved = await resolve(core, call, request, wanted);
+    return {
+      vfs: resolved.vfs,
+      ...(request.ignoreCase ? { asked: { path: resolved.asked } } : {}),
+      ...(await prepare(resolved)),
+      labels: wanted.creates
+        ? await labelsFor(core, call, resolved, wanted.creates === "directory", request)
+        : null,
+      parentKey: request.parentLeaseKey ?? null,
+      seenRevision,
+    };
+  });
 }

@@ -11,7 +11,7 @@ import { isInSnapshot } from "../../wire/paths.js";
 import type { Resolved, Wanted } from "../resolution.js";
 import { isSpecial } from "../../vfs/special-files.js";
 import type { NodeCore } from "../core.js";
-import { type Call, needFeature } from "./call.js";
+import { type Call, commandOf, needFeature } from "./call.js";
 import { hasNoContent, labelsOfNew } from "./posix-change.js";
 import { useOf } from "./rights.js";
 
@@ -108,8 +108,7 @@ export function openCommand(
   // Only the NFS server answers recalls. A snapshot is removed without one.
   const mayDelegate = call.authSys && core.has("nfsDelegations") && !isInSnapshot(path);
   return {
-    fence: call.session.fence(),
-    request: call.request,
+    ...commandOf(call),
     createGuid: request.createGuid ?? null,
     replay: call.replay,
     kind: request.kind ?? null,

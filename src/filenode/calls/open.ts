@@ -23,7 +23,7 @@ import { resolve } from "../resolve.js";
 import { checkGuid } from "./attach.js";
 import { isForAttributes, openForAttributes } from "./attribute-handle.js";
 import { blockAllWrites, withWriteBarrier } from "./barrier.js";
-import { type Call, needFeature, needPosix, type Reply, executeToEnd } from "./call.js";
+import { type Call, needFeature, needPosix, overrule, type Reply, executeToEnd } from "./call.js";
 import { keepForClaims } from "./claim.js";
 import { closeCall } from "./close.js";
 import { overtaken } from "./effect.js";
@@ -54,7 +54,6 @@ interface Attempt {
  * the node begins again at the path.
  */
 export async function openCall(core: NodeCore, call: Call, asked: v1.IOpenRequest): Promise<Reply> {
-  core.admit(call.session);
   const handleId = checkParameters(core, asked);
   const openOwner = asked.openOwner?.length ? asked.openOwner : null;
   if (openOwner) needPosix(call.session, "an open owner");
@@ -160,9 +159,13 @@ async function complete(core: NodeCore, attempt: Attempt, result: v1.ICommandRes
   const record = open.handle;
   if (!record) throw new HoldfastError(ErrorCode.INTERNAL, "the state granted an open without a handle");
   if (record.share !== file.share)
-    throw new HoldfastError(
-      ErrorCode.INVALID_PARAMETER,
-      `the create that is replayed was not in share ${file.share}`,
+    return overrule(
+      core,
+      call,
+      new HoldfastError(
+        ErrorCode.INVALID_PARAMETER,
+        `the create that is replayed was not in share ${file.share}`,
+      ),
     );
   // A replay gets the original response; whether the handle is still open shows at its next use.
   const handle = result.repeated ? null : takenHandle(core, call.session, record);
@@ -192,7 +195,6 @@ async function complete(core: NodeCore, attempt: Attempt, result: v1.ICommandRes
   reply.mode = (request.mode ?? 0) & OpenMode.all;
   if (file.permissions !== null) reply.maximalAccess = file.rights;
   if (stat?.posix) reply.maximalAccess = await maximalAccess(core, call, file, stat).catch(() => 0);
-  core.admit(call.session);
   return { open: reply };
 }
 

@@ -2,27 +2,19 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { isSamePath } from "../../wire/folded.js";
 import { v1 } from "../../wire/index.js";
 import { sameBytes } from "../../wire/same-bytes.js";
+import { isInterim, isSameCall } from "../../wire/stored-responses.js";
+import { ABSENT } from "../../vfs/names.js";
 import type { NodeCore } from "../core.js";
 import { resolve, resolveShare } from "../resolve.js";
 import { effectReply } from "../effects/outcome.js";
 import { endEffect } from "../effects/runs.js";
-import type { OwnedSession } from "../sessions/sessions.js";
-import { isChangeable } from "./attempts.js";
-import { type Call, type Reply, useUp } from "./call.js";
+import { type CallInFlight, isSameId, type OwnedSession } from "../sessions/sessions.js";
+import type { Call, Reply } from "./call.js";
 import { openReply } from "./open-reply.js";
 import { LeaseBit } from "../../wire/lease-state.js";
 
-/**
- * Reports the state of a mutating call whose response was lost: never seen, in flight, or its response. `mayPerform`: `call` is
- * a replay of it, and goes on to perform a pending effect.
- */
-export async function resolveCall(
-  core: NodeCore,
-  call: Call,
-  request: v1.IResolveRequest,
-  mayPerform = false,
-): Promise<Reply> {
-  core.admit(call.session);
+/** Reports what became of a mutating call whose response was lost: it was never seen, is in flight, or has a response. */
+export async function resolveCall(core: NodeCore, call: Call, request: v1.IResolveRequest): Promise<Reply> {
   const asked = request.request;
   if (!asked && request.path) {
     resolveShare(core, core.identityOf(call.session), request.share ?? "", "write");
@@ -30,41 +22,81 @@ export async function resolveCall(
     const change =
       (await pendingDeleteOf(core, call, request.share ?? "", request.path)) ??
       (await lastChangeOf(core, call.session, request.share ?? "", request.path));
-    core.admit(call.session);
     return { resolve: { known: change !== null, change } };
   }
   if (!asked) throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, "resolve names no request id");
-  if (request.abandon && (await abandon(core, call, asked))) {
-    core.admit(call.session);
-    return { resolve: { known: false } };
-  }
-  const reply = await core.options.coordinator.query(
-    { slot: { sessionId: call.session.id, slot: asked.slot ?? 0 } },
-    call.deadlineMs,
-  );
-  if (reply.error) throw HoldfastError.fromDetail(reply.error);
-  // The session may have moved while the query waited, and only its owner may say that a call was not done.
-  core.admit(call.session);
-  const slot = reply.slots?.[0];
-  if (!slot || slot.sequence !== asked.sequence) return { resolve: { known: false } };
-  if (slot.underWay) {
-    if (!mayPerform && !hasOtherAttempt(call, asked)) await endAbandoned(core, call, slot.result);
-    return { resolve: { known: true, underWay: true } };
-  }
-  // Reset by a transient rejection: it was not done, and may be retried.
-  if (!slot.result?.length) return { resolve: { known: false } };
-  const result = v1.CommandResult.decode(slot.result);
-  // The response of `useUp`, which is not the call's.
-  if (result.error?.code === ErrorCode.NO_CHANGE) return { resolve: { known: false } };
-  await grantHolds(core, call.session, result);
-  core.admit(call.session);
-  return { resolve: { known: true, response: responseOf(core, result) } };
+  if (request.abandon && (await abandon(core, call, asked))) return { resolve: { known: false } };
+  const slot = await slotOf(core, call, asked);
+  if (slot.result === null || slot.isUsedUp) return { resolve: { known: false } };
+  const response = await responseIn(core, call, slot);
+  return { resolve: response ? { known: true, response } : { known: true, underWay: true } };
 }
 
-function hasOtherAttempt(call: Call, { slot }: v1.IRequestId): boolean {
-  return [...call.session.identified].some(
-    (other) => other !== call && (other.request?.slot ?? 0) === (slot ?? 0),
-  );
+/** What the log has under a request id. */
+interface Slot {
+  readonly request: v1.IRequestId;
+  /** Null: the call has not reached the log, or was set back by a transient rejection. */
+  readonly result: v1.ICommandResult | null;
+  readonly callHash: number;
+  /** The result is that of `useUp`, and not of a call. */
+  readonly isUsedUp: boolean;
+}
+
+export async function slotOf(
+  core: NodeCore,
+  { session, deadlineMs }: Call,
+  request: v1.IRequestId,
+): Promise<Slot> {
+  const query = { slot: { sessionId: session.id, slot: request.slot ?? 0 } };
+  const { error, slots } = await core.options.coordinator.query(query, deadlineMs);
+  if (error) throw HoldfastError.fromDetail(error);
+  const slot = slots?.find(({ sequence }) => sequence === request.sequence);
+  const result = slot?.result?.length ? v1.CommandResult.decode(slot.result) : null;
+  return {
+    request,
+    result,
+    callHash: slot?.callHash ?? 0,
+    isUsedUp: result?.error?.code === ErrorCode.NO_CHANGE,
+  };
+}
+
+/** The response that another copy of this call has got. Null: that copy is still in flight. */
+export async function storedResponse(core: NodeCore, call: Call, slot: Slot): Promise<Reply | null> {
+  if (!isSameCall(slot.callHash, call.hash))
+    throw new HoldfastError(
+      ErrorCode.REQUEST_MISMATCH,
+      "the request id is that of another call with other arguments",
+      {
+        next: "use a new sequence number for a new call",
+      },
+    );
+  const response = await responseIn(core, call, slot);
+  if (response?.error) throw HoldfastError.fromDetail(response.error);
+  return response;
+}
+
+async function responseIn(core: NodeCore, call: Call, { request, result }: Slot): Promise<Reply | null> {
+  if (result === null) return null;
+  if (isInterim(result)) {
+    // The round of `endUnclaimed` would take a second, for which the client would wait.
+    const effect = (result.open ?? result.effect ?? result.close)?.effect;
+    if (effect && otherCopiesOf(call, request).length === 0)
+      await endIfPending(core, call.session, effect.id);
+    return null;
+  }
+  await grantHolds(core, call.session, result);
+  return responseOf(core, result);
+}
+
+async function endIfPending(core: NodeCore, session: OwnedSession, id?: number | null): Promise<void> {
+  const query = { stale: true, effects: { sessionId: session.id } };
+  const { effects } = await core.options.coordinator.query(query);
+  for (const pending of effects ?? []) if (pending.id === id) void endEffect(core, pending);
+}
+
+/** The other calls with this request id that run at this node. */
+export function otherCopiesOf(call: Call, request: v1.IRequestId): CallInFlight[] {
+  return [...call.session.calls].filter((other) => other !== call && isSameId(other.request, request));
 }
 
 /** True: the call was not done, and no copy of it that is still in flight can do it. */
@@ -78,19 +110,13 @@ async function abandon(core: NodeCore, call: Call, request: v1.IRequestId): Prom
   }
 }
 
-/**
- * The intent of an effect can be committed after its call's deadline, and no attempt performs it then. A client that has given the
- * call up sends no replay, and the checks may reject one. So the effect would block its names for as long as the session lasts.
- */
-async function endAbandoned(core: NodeCore, { session }: Call, stored?: Uint8Array | null): Promise<void> {
-  const { open, effect, close } = v1.CommandResult.decode(stored ?? new Uint8Array(0));
-  const id = (open ?? effect ?? close)?.effect?.id;
-  const { effects } = await core.options.coordinator.query({
-    stale: true,
-    effects: { sessionId: session.id },
-  });
-  core.admit(session);
-  for (const pending of effects ?? []) if (pending.id === id) void endEffect(core, pending);
+/** Uses a request id up, with a command that needs no free space. False: a call has used it before. */
+export async function useUp(core: NodeCore, call: Call, request: v1.IRequestId): Promise<boolean> {
+  const cancelPending = { fence: call.session.fence(), request, pendingId: 0 };
+  const { error, repeated } = await core.options.coordinator.execute({ cancelPending }, call.deadlineMs);
+  if (!error || error.code === ErrorCode.NO_CHANGE) return true;
+  if (repeated || error.code === ErrorCode.REQUEST_MISMATCH) return false;
+  throw HoldfastError.fromDetail(error);
 }
 
 /** Waits for the I/O at this node that the grant's own response waits for (lock.ts, open.ts). */
@@ -107,25 +133,6 @@ async function grantHolds(
     await core.files.find(open.handle?.share ?? "", open.handle?.fileId ?? "")?.presentWritesEnded();
 }
 
-/** What is known of the first attempt of a replay. Null: the call is no replay, or has no request id. */
-async function firstAttemptOf(
-  core: NodeCore,
-  call: Call,
-  { mayPerform }: { mayPerform: boolean },
-): Promise<v1.IResolveReply | null> {
-  if (!call.replay || !call.request?.sequence) return null;
-  return (await resolveCall(core, call, { request: call.request }, mayPerform)).resolve ?? null;
-}
-
-/** The response that a replay's first attempt has got; null: none. Throws OUTCOME_UNKNOWN while that is in flight: it may end without one. */
-export async function firstResponseOf(core: NodeCore, call: Call): Promise<v1.IFileResponse | null> {
-  const { underWay, response = null } = (await firstAttemptOf(core, call, { mayPerform: false })) ?? {};
-  if (!underWay) return response;
-  throw new HoldfastError(ErrorCode.OUTCOME_UNKNOWN, "the first attempt is still in flight", {
-    retryAfterMs: 20,
-  });
-}
-
 /** Whether the first attempt of a replayed open is in the log, by its request id or its create guid (semantics.md B2). */
 export async function hasFirstAttempt(
   core: NodeCore,
@@ -134,7 +141,8 @@ export async function hasFirstAttempt(
   path: string,
 ): Promise<boolean> {
   if (!call.replay) return false;
-  if ((await firstAttemptOf(core, call, { mayPerform: true }))?.known) return true;
+  const slot = call.request?.sequence ? await slotOf(core, call, call.request) : null;
+  if (slot?.result && !slot.result.error) return true;
   const isFirst = (handle: v1.IHandleRecord) =>
     (!!handleId?.length && sameBytes(handle.id, handleId)) ||
     (!!createGuid?.length && !!handle.replayEligible && sameBytes(handle.createGuid, createGuid));
@@ -151,25 +159,6 @@ export async function hasFirstAttempt(
   return false;
 }
 
-/**
- * A replay skips no check, since its first attempt may never have arrived. But a call that did arrive may be rejected for
- * its own result: then it gets the recorded response.
- */
-export async function recordedIfRejected(
-  core: NodeCore,
-  call: Call,
-  work: () => Promise<Reply>,
-): Promise<Reply> {
-  try {
-    return await work();
-  } catch (error) {
-    if (!isChangeable(error)) throw error;
-    const response = await firstResponseOf(core, call);
-    if (!response || response.error) throw error;
-    return response;
-  }
-}
-
 /** A delete by the session's client that waits for the last close of the file. */
 async function pendingDeleteOf(
   core: NodeCore,
@@ -179,13 +168,17 @@ async function pendingDeleteOf(
 ): Promise<v1.INameChangeRecord | null> {
   const named = { share, path: asked, ignoreCase: true };
   const found = await resolve(core, call, named, { use: "write", access: 0, allowsStream: true }).catch(
-    (error: unknown) => (isChangeable(error) ? null : Promise.reject(error)),
+    (error: unknown) => (isMiss(HoldfastError.from(error)) ? null : Promise.reject(error)),
   );
   if (!found?.stat) return null;
   const file = { share, path: found.path, deleterGuid: call.session.record.clientGuid ?? null };
   const { error, deletePending } = await core.options.coordinator.query({ file });
   if (error) throw HoldfastError.fromDetail(error);
   return deletePending ? { share, path: found.path, kind: v1.EffectKind.EFFECT_DELETE } : null;
+}
+
+function isMiss({ code }: HoldfastError): boolean {
+  return ABSENT.has(code) || code === ErrorCode.ACCESS_DENIED || code === ErrorCode.INVALID_PARAMETER;
 }
 
 /** What the session's client did to a name, if no other client has changed that since (semantics.md B7). */

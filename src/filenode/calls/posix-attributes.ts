@@ -46,7 +46,6 @@ export async function setAttributesCall(
       apply(core, call, request, size, () => ofHandle(core, call, handle, neededOn(handle.share)));
     return onHandle(core, call, handle, size === null ? "stat" : "setEndOfFile", set, true);
   }
-  core.admit(call.session);
   const reply = await apply(core, call, request, size, async () => {
     const wanted = {
       use: "write",
@@ -60,7 +59,6 @@ export async function setAttributesCall(
       throw new HoldfastError(ErrorCode.ACCESS_DENIED, `${path} is read-only`);
     return { share, vfs, path, stat, rights, permissions };
   });
-  core.admit(call.session);
   return reply;
 }
 

@@ -59,11 +59,9 @@ function createSpecial(
 
 export async function locateCall(core: NodeCore, call: Call, request: v1.ILocateRequest): Promise<Reply> {
   needPosix(call.session, "locate");
-  core.admit(call.session);
   const fileId = request.fileId ?? "";
   const found = await findById(core, call, request.share ?? "", fileId);
   if (found === null) throw staleFileId(fileId);
-  core.admit(call.session);
   return { locate: found };
 }
 

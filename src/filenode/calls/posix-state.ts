@@ -19,13 +19,11 @@ export async function handleStateCall(
   { handle: id, lockOwner: owner }: v1.IHandleStateRequest,
 ): Promise<Reply> {
   needPosix(call.session, "handle_state");
-  core.admit(call.session);
   const { record, access } = handleOf(call.session, id);
   if (!owner?.length) return { handleState: { grantedAccess: access } };
   const lock = { handleId: record.id ?? null, lock: { owner } };
   const { error, conflict } = await core.options.coordinator.query({ stale: true, lock }, call.deadlineMs);
   if (error) throw HoldfastError.fromDetail(error);
-  core.admit(call.session);
   return { handleState: { grantedAccess: access, hasLocks: !!conflict } };
 }
 
@@ -36,8 +34,6 @@ export async function setClientRecordCall(
 ): Promise<Reply> {
   needPosix(session, "set_client_record");
   needFeature(core, "clientRecords", "records of clients");
-  core.admit(session);
   await core.execute({ setClientRecord: { fence: session.fence(), record: record ?? null } }, deadlineMs);
-  core.admit(session);
   return { done: {} };
 }

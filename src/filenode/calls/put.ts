@@ -28,7 +28,6 @@ const WRITES_CONTENT: Wanted = { use: "write", access: access.writeData, creates
 
 /** Stages a piece of content that has no name yet. It is unlogged. */
 export async function stageCall(core: NodeCore, call: Call, request: v1.IStageRequest): Promise<Reply> {
-  core.admit(call.session);
   const share = request.share ?? "";
   // Staged content outlives the call, so it is reached from the root.
   const vfs = resolveShare(core, core.identityOf(call.session), share, "write");
@@ -54,7 +53,6 @@ export async function stageCall(core: NodeCore, call: Call, request: v1.IStageRe
     await queued(core, bytes, () =>
       core.staging.fill(call.session, vfs, { share, path, staged, files, requested }),
     );
-    core.admit(call.session);
     return files.length === 0 ? { done: {} } : { write: { written: bytes } };
   }
   if (request.copy)
@@ -66,7 +64,6 @@ export async function stageCall(core: NodeCore, call: Call, request: v1.IStageRe
   await queued(core, data.length, () =>
     core.staging.write(call.session, vfs, { share, path, staged, offset, data }),
   );
-  core.admit(call.session);
   return { write: { written: data.length, offset } };
 }
 
@@ -112,7 +109,6 @@ function stagedFile(given: v1.IStagedFile): v1.StagedFile {
 
 /** Gives content, staged or inline, its name: one effect, whatever its size. */
 export async function putCall(core: NodeCore, call: Call, request: v1.IPutRequest): Promise<Reply> {
-  core.admit(call.session);
   needPuts(core);
   const { restored } = request;
   if (restored) checkRestoring(core, call, request);
@@ -189,7 +185,6 @@ export async function putCall(core: NodeCore, call: Call, request: v1.IPutReques
     const open = { status: v1.OpenResult.Status.DONE, handle: { ...handle.record, sole: false } };
     takeHandle(core, call.session, { open, revision: core.revision });
   }
-  core.admit(call.session);
   return reply;
 }
 

@@ -28,22 +28,20 @@ export async function removeTreeCall(core: NodeCore, call: Call, request: v1.IRe
   let removed: { readonly vfs: Vfs; readonly path: string; readonly home: string } | undefined;
   const directories = new Map<string, string>();
   const reply = await byPath(core, call, request, DELETES, async (resolved) => {
-    const { vfs, share, path, stat } = resolved;
-    const there = await existing(core, call, path, stat);
-    if (there !== null) {
-      await checkRemovable(resolved, there, true, true);
-      const below: string[] = [];
-      directories.set(path, there.fileId);
-      const onEntry = (inside: string, { directory, fileId }: VfsStat) => {
-        if (call.trail !== undefined) below.push(inside.slice(path.length + 1));
-        if (directory) directories.set(inside, fileId);
-      };
-      if (isSubtree(there))
-        await checkRemovableBelow(core, call, resolved, onEntry).catch((error: unknown) => {
-          throw errorOfListing(path, error);
-        });
-      if (call.trail !== undefined) call.trail.below = below;
-    }
+    const { vfs, share, path } = resolved;
+    const there = existing(resolved);
+    await checkRemovable(resolved, there, true, true);
+    const below: string[] = [];
+    directories.set(path, there.fileId);
+    const onEntry = (inside: string, { directory, fileId }: VfsStat) => {
+      if (call.trail !== undefined) below.push(inside.slice(path.length + 1));
+      if (directory) directories.set(inside, fileId);
+    };
+    if (isSubtree(there))
+      await checkRemovableBelow(core, call, resolved, onEntry).catch((error: unknown) => {
+        throw errorOfListing(path, error);
+      });
+    if (call.trail !== undefined) call.trail.below = below;
     await ensureEffectsDirectory(vfs);
     removed = { vfs, path, home: core.workspacesIn(share).home };
     return {
@@ -51,7 +49,7 @@ export async function removeTreeCall(core: NodeCore, call: Call, request: v1.IRe
       share,
       path,
       targetPath,
-      fileId: there?.fileId ?? "",
+      fileId: there.fileId,
       directory: true,
     };
   });

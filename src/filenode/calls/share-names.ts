@@ -19,6 +19,7 @@ const NAMING = [
   "symlink",
   "mknod",
   "setAttributes",
+  "setInfo",
   "locate",
   "testLock",
 ] as const;

@@ -11,7 +11,6 @@ const UNREACHABLE = new Set([...ABSENT, ErrorCode.ACCESS_DENIED, ErrorCode.OBJEC
 
 /** Size and free space at a place in a share. One that is gone, or closed to the caller, has those of the share's root. */
 export async function spaceCall(core: NodeCore, call: Call, request: v1.ISpaceRequest): Promise<Reply> {
-  core.admit(call.session);
   const share = request.share ?? "";
   const vfs = resolveShare(core, core.identityOf(call.session), share, "read");
   const spaceAt = (directory: string) =>
@@ -22,7 +21,6 @@ export async function spaceCall(core: NodeCore, call: Call, request: v1.ISpaceRe
       if (!UNREACHABLE.has(HoldfastError.from(error).code)) throw error;
       return spaceAt("");
     });
-  core.admit(call.session);
   return { space };
 }
 

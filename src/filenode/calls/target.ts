@@ -23,9 +23,13 @@ interface Naming {
   readonly path?: string | null;
 }
 
+export function kindOf(request: v1.IFileRequest): Kind | undefined {
+  return KINDS.find((each) => request[each]);
+}
+
 /** The handle that a request names, if any. */
 export function handleIdOf(request: v1.IFileRequest): Uint8Array | null {
-  const kind = KINDS.find((each) => request[each]);
+  const kind = kindOf(request);
   return (kind && (request[kind] as Naming).handle?.persistent) ?? null;
 }
 
@@ -35,7 +39,7 @@ export function targetOf(
   { unloggedReads }: Pick<SessionChannel, "unloggedReads">,
   request: v1.IFileRequest,
 ): Target | null {
-  const kind = KINDS.find((each) => request[each]);
+  const kind = kindOf(request);
   if (kind === undefined) return null;
   const { handle: id, share, path } = request[kind] as Naming;
   // The handle of a put only keeps its own locks out of the way.

@@ -135,8 +135,8 @@ const POLICY: { readonly [O in keyof Operations]: (core: NodeCore, subject: Oper
   writeTime(core, { handle, replay, change: { basic } }) {
     const { respondsEarly, inDoubt, delegated } = handle.commitState;
     // These share an extended attribute, which two nodes must not rewrite at once.
-    if (basic?.attributes || basic?.created || !respondsEarly || !core.has("unloggedWriteTimes"))
-      return "await";
+    const setsAttributes = basic?.attributes || typeof basic?.readOnly === "boolean";
+    if (setsAttributes || basic?.created || !respondsEarly || !core.has("unloggedWriteTimes")) return "await";
     // If a failover loses the notification, the close of a writer makes up for it. A stream's times are its file's.
     if (!(handle.access & access.writeData) || handle.record.directory || fileOfStream(handle.path) !== null)
       return "await";

@@ -79,14 +79,20 @@ function wantedOf(change: v1.SetInfoRequest, { directory, marks = 0 }: VfsStat):
     marks: (attributes & HIDDEN_OR_SYSTEM) | (marks & SPARSE_FILE),
   });
   if (change.change === "attributes") return ofFile(change.attributes ?? 0);
-  const { created, attributes = 0, archived } = change.basic ?? {};
+  const { created, attributes = 0, archived, readOnly } = change.basic ?? {};
   const kept = directory ? directoryAttributesOf : ofFile;
   return {
+    ...(typeof readOnly === "boolean" ? ofFile(withReadOnly(marks, readOnly)) : {}),
     ...(attributes ? kept(attributes) : {}),
     ...(attributes && !directory ? { archived: archived === true } : {}),
     ...timesOf(change),
     ...creationTimeOf(created),
   };
+}
+
+/** The attributes of a file with these DOS attributes, once it is read-only or not. */
+export function withReadOnly(marks: number, readOnly: boolean): number {
+  return (marks & HIDDEN_OR_SYSTEM) | (readOnly ? Attribute.READ_ONLY : 0);
 }
 
 function creationTimeOf(created: v1.IFileTime | null | undefined): VfsAttributes {

@@ -1,17 +1,17 @@
 import type { Take } from "../../coordinator/api.js";
 import { copyOf } from "../../wire/copy.js";
-import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { classOf, ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { OpenDirectory, Vfs } from "../../vfs/api.js";
 import { openDirectory } from "../../vfs/directory.js";
 import { EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
-import type { NodeCore } from "../core.js";
+import { type NodeCore, StateError } from "../core.js";
 import { crashPoint } from "../crash-points.js";
 import { withCreated } from "./created.js";
 import { cleanEffect, type EffectOutcome, performEffect, resolveEffect } from "./index.js";
 import { effectReply, type EffectRun, outcomeClassOf, outcomeOpen, TakenBack } from "./outcome.js";
 import type { KnownWorkspaces } from "./workspace.js";
-import type { OwnedSession } from "../sessions/sessions.js";
+import { type CallInFlight, isSameId, type OwnedSession } from "../sessions/sessions.js";
 import type { EffectRuns, Performed } from "./table.js";
 import { interceptVfs } from "../../vfs/intercept.js";
 import { modeOf } from "../commit/policy.js";
@@ -127,6 +127,25 @@ export function endUnfinished(core: NodeCore): void {
   const records = [...unfinished.values()];
   unfinished.clear();
   for (const record of records) void endEffect(core, record);
+}
+
+/**
+ * Ends each intent of this node that no call has worked on for two rounds. Its commit may have come after its call's deadline, and
+ * its client need not ask again. It would block its names for as long as its session lasts.
+ */
+export async function endUnclaimed(core: NodeCore): Promise<void> {
+  const { effects } = await core.options.coordinator.query({ stale: true, effects: {} });
+  const isClaimed = ({ sessionId, request }: v1.IEffectRecord) => {
+    const session = core.sessions.get(sessionId ?? 0);
+    const claims = (call: CallInFlight) => call.mayBeCommitted && isSameId(call.request, request);
+    // A takeover resolves its effects in their order.
+    return session?.record.takenOver || [...(session?.calls ?? [])].some(claims);
+  };
+  const unclaimed = (effects ?? []).filter((effect) => core.owns(effect) && !isClaimed(effect));
+  const before = core.effects.unclaimed;
+  core.effects.unclaimed = new Set(unclaimed.map(({ id }) => id ?? 0));
+  for (const effect of unclaimed)
+    if (before.has(effect.id ?? 0) && !core.effects.running.has(effect.id ?? 0)) void endEffect(core, effect);
 }
 
 /** The operations that this node has not ended for some time. One that only lacks its commit is no fault of the storage. */
@@ -251,7 +270,7 @@ async function performNow(
     // Its progress is unknown, or this node may not finish it: it stays pending until it is resolved.
     if (outcomeClassOf(failure) !== "recorded") {
       core.effects.unfinished.set(record.id ?? 0, record);
-      throw TOLD_AS_THEY_ARE.has(failure.code) ? failure : outcomeOpen(record.path ?? "", failure);
+      throw classOf(failure.code) === "unknown" ? failure : outcomeOpen(record.path ?? "", failure);
     }
     const takenBack = failure instanceof TakenBack;
     const error = failure.toDetail();
@@ -259,13 +278,6 @@ async function performNow(
     return { incarnation, finish: { effectId: record.id ?? 0, error, takenBack }, failure };
   }
 }
-
-/** Errors that already tell the client where to ask, or that the outcome is unknown. */
-const TOLD_AS_THEY_ARE: ReadonlySet<ErrorCode> = new Set([
-  ErrorCode.LEASE_LOST,
-  ErrorCode.NOT_OWNER,
-  ErrorCode.OUTCOME_UNKNOWN,
-]);
 
 // A paused process may resume with a lease, if it has registered again by then: not the lease that it began
 // under.
@@ -303,7 +315,7 @@ async function commitOutcome(
       throw notRecorded(core, record, { ...performed, incarnation }, error);
     core.effects.performed.delete(id);
     // A committed failure comes back as the result of the command that committed it.
-    if (error.message === failure?.message) return {};
+    if (error instanceof StateError && error.code === failure?.code) return {};
     throw error;
   }
 }

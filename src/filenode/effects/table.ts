@@ -19,6 +19,8 @@ export class EffectRuns {
   readonly unfinished = new Map<number, v1.IEffectRecord>();
   /** Outcomes that may not be committed. */
   readonly performed = new Map<number, Performed>();
+  /** Those that no call worked on in the last round of `endUnclaimed`. */
+  unclaimed: ReadonlySet<number> = new Set();
   readonly stuck = new StuckEffects();
   private readonly workspaces = new Map<string, KnownWorkspaces>();
 

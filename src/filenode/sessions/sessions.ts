@@ -2,7 +2,6 @@ import type { Identity } from "../../auth/identity.js";
 import { Signal } from "../../runtime/signal.js";
 import { BoundedMap } from "../../runtime/bounded-map.js";
 import { filenodeLimits } from "../options.js";
-import type { HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { FileChannel, PeerInfo } from "../api.js";
 import type { Vfs, VfsFile, VfsStat } from "../../vfs/api.js";
@@ -133,10 +132,8 @@ export class OwnedSession {
   /** Channels that serve it (semantics.md H 26), oldest first. Empty: its client is disconnected. */
   readonly channels = new Set<SessionChannel>();
   readonly running = new Running();
-  /** By slot. */
-  readonly attempts = new Map<number, SlotAttempts>();
-  /** The calls in flight that have a request id, of every protocol and also of former connections. */
-  readonly identified = new Set<{ readonly request: v1.IRequestId | null }>();
+  /** The calls in flight, of every protocol and also of former connections. Reads and writes at an offset are left out. */
+  readonly calls = new Set<CallInFlight>();
   /** Requests in flight by which its client ends it: no new call begins. */
   ending = 0;
   /** Operation that is about to move the session away; empty: none. New calls are rejected meanwhile. */
@@ -205,12 +202,20 @@ export class OwnedSession {
   }
 }
 
-/** The attempts in one slot of a session, since its client last connected (`calls/attempts.ts`). */
-export interface SlotAttempts {
-  /** The highest so far. */
-  sequence: number;
-  begun: number;
-  running: number;
-  /** The latest call that was rejected for good. */
-  rejected: { readonly sequence: number; readonly error: HoldfastError } | null;
+/** What other calls need to know of a call. */
+export interface CallInFlight {
+  readonly request: v1.IRequestId | null;
+  readonly parkedId: number;
+  readonly mayBeCommitted: boolean;
+}
+
+/** Also true if both have no request id. */
+export function isSameId(
+  one: v1.IRequestId | null | undefined,
+  other: v1.IRequestId | null | undefined,
+): boolean {
+  return (
+    (one?.sequence ?? 0) === (other?.sequence ?? 0) &&
+    (!one?.sequence || (one.slot ?? 0) === (other?.slot ?? 0))
+  );
 }

@@ -32,7 +32,7 @@ export class Account {
   ) {
     this.sessionId = fileSessionIdOf(parts.clusterUid(), clientId, principal);
     this.origin = { address, ingress: { address, encrypted: false } };
-    const peer = { principal, ...this.origin, protocol: "nfs", resumesById: true };
+    const peer = { principal, ...this.origin, protocol: "nfs", isFrontEnd: true, resumesById: true };
     this.channel = parts.node.connect(peer, ({ notice }) => {
       if (notice?.leaseBreak?.key) onRecall(notice.leaseBreak.key);
       if (notice?.closing || notice?.moveTo) this.lose(notice.closing || "its session has moved");

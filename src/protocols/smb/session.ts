@@ -86,6 +86,7 @@ export class ServerSession implements Session {
       identity: identityOfLogin(user),
       address,
       protocol: "smb",
+      isFrontEnd: true,
       loginName: user.name,
       // An authenticated client may name any session of the same user as its previous one.
       previousOfPrincipal: true,

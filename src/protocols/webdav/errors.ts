@@ -1,5 +1,5 @@
-import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import { ASK_AGAIN, SESSION_GONE } from "../caller.js";
+import { classOf, ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { isAskedAgain } from "../caller.js";
 import type { Place } from "./places.js";
 import { isInUse } from "../../wire/stored-texts.js";
 
@@ -35,18 +35,14 @@ export class Unavailable extends NoResponse {}
 export function givenUp({ code, message }: HoldfastError): NoResponse {
   // A burst, as of logins, is over by the time its client has connected again.
   if (code === ErrorCode.OVERLOADED) return new NoResponse(message);
-  const waited = ASK_AGAIN.has(code) || code === ErrorCode.FILE_NOT_AVAILABLE;
+  const waited = isAskedAgain(code) || code === ErrorCode.FILE_NOT_AVAILABLE;
   return waited ? new Unavailable(message) : new NoResponse(message);
 }
 
-/** Rejections that pass by themselves, or with the session that a request had here. */
-export const TRANSIENT: ReadonlySet<ErrorCode> = new Set([
-  ...ASK_AGAIN,
-  ...SESSION_GONE,
-  ErrorCode.FILE_NOT_AVAILABLE,
-  ErrorCode.CANCELLED,
-  ErrorCode.UNAUTHENTICATED,
-]);
+/** True for a rejection that passes by itself, or with the session that a request had here. A closed file was replaced or revoked. */
+export function isTransient(code: ErrorCode): boolean {
+  return code === ErrorCode.UNAUTHENTICATED || (classOf(code) !== "final" && code !== ErrorCode.FILE_CLOSED);
+}
 
 /** Nothing stands at a path, or there is no way to it. */
 export const NOTHING_THERE: ReadonlySet<ErrorCode> = new Set([

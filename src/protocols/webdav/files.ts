@@ -7,7 +7,15 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import type { CallOptions, Cancellation } from "../caller.js";
-import { DavError, givenUp, isDenied, NoResponse, NOTHING_THERE, TRANSIENT, Unavailable } from "./errors.js";
+import {
+  DavError,
+  givenUp,
+  isDenied,
+  NoResponse,
+  NOTHING_THERE,
+  isTransient,
+  Unavailable,
+} from "./errors.js";
 import { childOf, isAscii, nameOf, parentOf, type Place } from "./places.js";
 import type { Client, DavSession, Sessions } from "./sessions.js";
 
@@ -95,7 +103,7 @@ export class Files {
     } catch (error) {
       if (!(error instanceof HoldfastError)) throw error;
       if (cancellation.cancelled && error.code === ErrorCode.CANCELLED) throw new Unavailable(NO_PROGRESS);
-      this.isInDoubt ||= TRANSIENT.has(error.code) && error.code !== ErrorCode.FILE_NOT_AVAILABLE;
+      this.isInDoubt ||= isTransient(error.code) && error.code !== ErrorCode.FILE_NOT_AVAILABLE;
       throw error;
     } finally {
       this.changes.delete(cancellation);
@@ -227,7 +235,7 @@ export class Files {
       if (thrown instanceof NoResponse) throw thrown;
       const error = HoldfastError.from(thrown);
       // Whatever else passes leaves open what became of the call.
-      throw TRANSIENT.has(error.code) ? givenUp(error) : error;
+      throw isTransient(error.code) ? givenUp(error) : error;
     }
   }
 
@@ -249,7 +257,7 @@ export class Files {
         return session;
       } catch (thrown) {
         // No wait would help, and its repeat is forwarded.
-        if (this.isForwarding() && TRANSIENT.has(HoldfastError.from(thrown).code))
+        if (this.isForwarding() && isTransient(HoldfastError.from(thrown).code))
           throw new NoResponse("this node accepts no new sessions");
         await this.waitIfTransient(thrown);
       }
@@ -289,7 +297,7 @@ export class Files {
 
   private async waitIfTransient(thrown: unknown): Promise<void> {
     const error = HoldfastError.from(thrown);
-    if (thrown instanceof NoResponse || !TRANSIENT.has(error.code)) throw thrown;
+    if (thrown instanceof NoResponse || !isTransient(error.code)) throw thrown;
     await this.pause(error);
   }
 

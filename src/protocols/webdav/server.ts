@@ -25,7 +25,7 @@ import { auditRequest } from "./audit.js";
 import type { Certificate } from "./certificate.js";
 import type { ClusterView, VirtualIpSessions } from "./cluster-view.js";
 import { allowOrigins } from "./cors.js";
-import { DavError, givenUp, NoResponse, TRANSIENT, statusOf, Unavailable } from "./errors.js";
+import { DavError, givenUp, NoResponse, isTransient, statusOf, Unavailable } from "./errors.js";
 import { errorXml, Exchange, type Server, XML_HEAD, XML_TYPE } from "./exchange.js";
 import { Files, NO_PROGRESS } from "./files.js";
 import { withHolder } from "./holders.js";
@@ -413,7 +413,7 @@ function handlerOf(method: string): Handler {
 
 /** Null: the connection is closed without a response, and the client comes again. */
 function rejectionOf(thrown: unknown, { headers }: IncomingMessage, view: ClusterView): DavError | null {
-  const error = thrown instanceof HoldfastError && TRANSIENT.has(thrown.code) ? givenUp(thrown) : thrown;
+  const error = thrown instanceof HoldfastError && isTransient(thrown.code) ? givenUp(thrown) : thrown;
   if (error instanceof DavError) return error;
   // Its lock or open file was closed under it. The repeat finds out what holds now.
   if (error instanceof HoldfastError && error.code === ErrorCode.FILE_CLOSED) return null;

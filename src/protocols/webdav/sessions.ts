@@ -163,6 +163,7 @@ export class Sessions {
     const peer = {
       principal,
       address,
+      isFrontEnd: true,
       identity: user || isLocal ? identityOfLogin(user) : absentDomainUser(principal),
       ...(user && user.by !== "domain"
         ? { login: (resumeToken: Uint8Array) => loginRecord(user, resumeToken) }

@@ -5,7 +5,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { auditBelow, auditFile } from "./audit.js";
 import { etagOf } from "./conditions.js";
-import { DavError, NOTHING_THERE, TRANSIENT, statusOf } from "./errors.js";
+import { DavError, NOTHING_THERE, isTransient, statusOf } from "./errors.js";
 import type { Exchange } from "./exchange.js";
 import { EVERYBODY, type Info } from "./files.js";
 import { type Lock, Locked, lockOf, locksAt, locksBelow, noteOf } from "./locks.js";
@@ -151,7 +151,7 @@ export async function removeListed(
 /** The status of an error that concerns one file of a tree. Throws those that end the request. */
 export function statusOfMember(error: unknown): number {
   if (error instanceof DavError) return error.status;
-  if (error instanceof HoldfastError && !TRANSIENT.has(error.code)) return statusOf(error);
+  if (error instanceof HoldfastError && !isTransient(error.code)) return statusOf(error);
   throw error;
 }
 

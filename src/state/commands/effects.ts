@@ -53,7 +53,7 @@ export function beginEffect(tx: Tx, command: Decoded<v1.IBeginEffect>): v1.IComm
   return onceOnly(
     tx,
     session,
-    command.request,
+    command,
     () => effectIdentity(command),
     (digest) => {
       const problem = effectProblem(tx, session, handle, command);
@@ -78,7 +78,8 @@ function effectProblem(
     markUsed(tx, handle);
     return pathProblem("target path", given.targetPath);
   }
-  const mayBeRoot = session.r.posix && given.kind === v1.EffectKind.EFFECT_SET_ATTRIBUTES;
+  const mayBeRoot =
+    (session.r.posix || tx.has("attributesByPath")) && given.kind === v1.EffectKind.EFFECT_SET_ATTRIBUTES;
   if (!given.path && !mayBeRoot)
     return fail(ErrorCode.INVALID_ARGUMENT, "the effect names neither a handle nor a path");
   return firstProblem(

@@ -80,7 +80,7 @@ export function cancelPending(tx: Tx, command: Decoded<v1.ICancelPending>): v1.I
   return onceOnly(
     tx,
     session,
-    command.request,
+    command,
     () => cancelIdentity(command),
     () => {
       const id = command.pendingId;

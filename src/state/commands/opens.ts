@@ -48,7 +48,7 @@ export function openHandle(tx: Tx, command: Decoded<v1.IOpenHandle>): v1.IComman
   const result = onceOnly(
     tx,
     session,
-    command.request,
+    command,
     () => openIdentity(command),
     (digest) => open(tx, session, command, digest),
   );
@@ -157,7 +157,7 @@ export function reconnectHandle(tx: Tx, command: Decoded<v1.IReconnectHandle>): 
   const result = onceOnly(
     tx,
     session,
-    command.request,
+    command,
     () => reconnectIdentity(command),
     () => reconnect(tx, session, command),
   );

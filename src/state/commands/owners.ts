@@ -64,6 +64,7 @@ function sessionFor(tx: Tx, command: Decoded<v1.IMoveSession>): SessionRow | v1.
     node: session?.r.owner ?? "",
     nodeIncarnation: session?.r.ownerIncarnation ?? 0,
     generation: 0,
+    callHash: 0,
   };
   return enterSession(tx, byOwner, { whileFrozen: true, whileTakenOver: true });
 }

@@ -223,7 +223,13 @@ function mayRename(tx: Tx, attempt: EffectAttempt): Step | "done" {
   const marked = tx.store.handles.paths
     .at(share, effect.path ?? "")
     .some((other) => other.holds && other.deleteSet);
-  if (marked) return reject(ErrorCode.ACCESS_DENIED, `${where(effect)} is marked for deletion`);
+  // Without a handle the call stands for an open too, which would get DELETE_PENDING.
+  const asOpen = handle === null && !effect.posix && tx.has("renamesAsOpens");
+  if (marked)
+    return reject(
+      asOpen ? ErrorCode.DELETE_PENDING : ErrorCode.ACCESS_DENIED,
+      `${where(effect)} is marked for deletion`,
+    );
   if (handle === null) {
     const source = asDeleter(tx, attempt);
     if (source !== null) return source;
@@ -407,7 +413,7 @@ function mayChangeData(tx: Tx, attempt: EffectAttempt): Step {
 function mayChangeAttributes(tx: Tx, attempt: EffectAttempt): Step {
   // As for chmod(2), no open stands for the right: the file node has checked it.
   if (attempt.effect.posix && attempt.effect.posixAttributes?.length) return null;
-  if (attempt.handle === null)
+  if (attempt.handle === null && !tx.has("attributesByPath"))
     return reject(ErrorCode.INVALID_ARGUMENT, "attributes are changed through a handle");
   // A handle that may write may also set the sparse attribute (semantics.md F7).
   const isSparse = attempt.effect.attributes === Attribute.SPARSE_FILE && tx.has("sparseFiles");

@@ -28,5 +28,5 @@ export function onHandleOnce(
   });
   if (!("handle" in found)) return failed(found);
   const { session, handle } = found;
-  return onceOnly(tx, session, command.request, identity, (digest) => run(session, handle, digest));
+  return onceOnly(tx, session, command, identity, (digest) => run(session, handle, digest));
 }

@@ -3,12 +3,17 @@ import { copyOf } from "../../wire/copy.js";
 import { ErrorCode } from "../../wire/errors.js";
 import { limits } from "../../wire/limits.js";
 import { v1 } from "../../wire/index.js";
+import { isInterim, isSameCall } from "../../wire/stored-responses.js";
 import { type Id, idOf } from "../ids.js";
 import { type SessionRow, SlotRow } from "../tables/sessions.js";
 import { fail, type Tx } from "../tx.js";
+import { bytesProblem, type Problem } from "../validate.js";
 import { digestOf } from "./identity.js";
 
-/** Rejections that a client answers by sending the same call again: they use nothing up, and are never stored. */
+/**
+ * The rejections that use no request id up, and are never stored. The same log has to give the same state in every release, so this list
+ * does not follow the classes of `wire/errors.ts`.
+ */
 const RETRYABLE: ReadonlySet<number> = new Set([
   ErrorCode.NOT_LEADER,
   ErrorCode.NO_QUORUM,
@@ -35,6 +40,12 @@ export function isRetryable(error: v1.IErrorDetail | null | undefined): boolean 
   return !!error && RETRYABLE.has(error.code ?? 0);
 }
 
+/** What names the call of a command. */
+interface Called {
+  readonly fence: Decoded<v1.IFence> | null;
+  readonly request: Decoded<v1.IRequestId> | null;
+}
+
 /**
  * Runs a mutating call at most once for its (session, slot, sequence) and stores its response in the same log entry
  * (semantics.md B6). The same call again gets the same response with `repeated` set, or, while it is in progress, its effect
@@ -43,33 +54,60 @@ export function isRetryable(error: v1.IErrorDetail | null | undefined): boolean 
 export function onceOnly(
   tx: Tx,
   session: SessionRow,
-  request: Decoded<v1.IRequestId> | null,
+  command: Called,
   identity: () => Uint8Array,
   run: (digest: Id) => v1.ICommandResult,
   // A client that knows files by id sends a call that was set back with the path that its file has now.
   replacesSetBack = session.r.posix,
 ): v1.ICommandResult {
-  const sequence = request?.sequence ?? 0;
+  const { slot: number = 0, sequence = 0 } = command.request ?? {};
   if (sequence === 0) return run("");
-  const number = request?.slot ?? 0;
-  const slots =
-    session.r.posix && tx.has("clientRecords") ? limits.slotsPerPosixSession : limits.slotsPerSession;
-  if (number >= slots) return fail(ErrorCode.LIMIT_EXCEEDED, `slot ${number}: a session has ${slots} slots`);
+  const problem = slotProblem(tx, session, number);
+  if (problem !== null) return problem;
   const digest = digestOf(identity());
   const slot = session.slots?.get(number);
   if (slot !== undefined && sequence <= slot.sequence) {
     if (sequence < slot.sequence) return misordered(number, sequence, slot);
     const mayDiffer = replacesSetBack && !slot.underWay && slot.result === null;
-    if (slot.digest !== digest && !mayDiffer) return mismatch(session, number, sequence);
+    const isSame =
+      slot.digest === "" ? isSameCall(slot.callHash, command.fence?.callHash) : slot.digest === digest;
+    if (!isSame && !mayDiffer) return mismatch(session, number, sequence);
     if (slot.underWay || slot.result !== null) return repeat(tx, slot);
   } else if (slot?.underWay) {
     return misordered(number, sequence, slot);
   }
   const result = run(digest);
   result.revision = tx.revision;
-  if (!isRetryable(result.error) && !session.gone)
-    store(tx, session, number, sequence, digest, result, isInterim(result));
+  if (!isRetryable(result.error) && !session.gone) store(tx, session, command, digest, result);
   return result;
+}
+
+/** Stores an owner's rejection, unless the request id has a response: the first one stands. */
+export function rejectOnce(tx: Tx, session: SessionRow, command: Decoded<v1.IRejectCall>): v1.ICommandResult {
+  const { slot: number = 0, sequence = 0 } = command.request ?? {};
+  const { error, replaces } = command;
+  if (sequence === 0 || !error || isRetryable(error))
+    return fail(ErrorCode.INVALID_ARGUMENT, "a rejection needs a request id and a final error");
+  const problem =
+    slotProblem(tx, session, number) ??
+    bytesProblem("error", v1.ErrorDetail.encode(error).finish(), limits.replyBytesMax / 2);
+  if (problem !== null) return problem;
+  const slot = session.slots?.get(number);
+  if (slot !== undefined && (sequence < slot.sequence || (sequence > slot.sequence && slot.underWay)))
+    return misordered(number, sequence, slot);
+  const isUsed = slot?.sequence === sequence && slot.result !== null;
+  if (isUsed && (slot.underWay || !replaces))
+    return fail(ErrorCode.NO_CHANGE, `slot ${number}: call ${sequence} has reached the log before`);
+  store(tx, session, command, isUsed ? slot.digest : "", { error, revision: tx.revision });
+  return {};
+}
+
+function slotProblem(tx: Tx, session: SessionRow, number: number): Problem {
+  const slots =
+    session.r.posix && tx.has("clientRecords") ? limits.slotsPerPosixSession : limits.slotsPerSession;
+  return number < slots
+    ? null
+    : fail(ErrorCode.LIMIT_EXCEEDED, `slot ${number}: a session has ${slots} slots`);
 }
 
 /**
@@ -97,25 +135,14 @@ export function storeFinalResponse(
   tx.store.touch(slot);
 }
 
-/** True when the response only says that there will be one. */
-function isInterim(result: v1.ICommandResult): boolean {
-  if (result.error) return false;
-  if (result.open) return result.open.status !== v1.OpenResult.Status.DONE;
-  if (result.effect) return result.effect.status !== v1.EffectResult.Status.DONE;
-  if (result.lock) return result.lock.parked === true;
-  if (result.close) return result.close.perform === true;
-  return false;
-}
-
 function store(
   tx: Tx,
   session: SessionRow,
-  number: number,
-  sequence: number,
+  { fence, request }: Called,
   digest: Id,
   result: v1.ICommandResult,
-  inFlight: boolean,
 ): void {
+  const { slot: number = 0, sequence = 0 } = request ?? {};
   session.slots ??= new Map();
   let slot = session.slots.get(number);
   if (slot === undefined) {
@@ -126,7 +153,8 @@ function store(
   slot.sequence = sequence;
   slot.digest = digest;
   slot.result = encodeReply(result);
-  slot.underWay = inFlight;
+  slot.callHash = tx.has("storedRejections") ? (fence?.callHash ?? 0) : 0;
+  slot.underWay = isInterim(result);
   tx.store.touch(slot);
 }
 

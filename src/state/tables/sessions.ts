@@ -10,7 +10,9 @@ import type { HandleRow } from "./handle-row.js";
 /** A stored reply. */
 export class SlotRow extends Row {
   sequence = 0;
+  /** Of the call's command. Empty: the owner has rejected the call, which made none. */
   digest: Id = "";
+  callHash = 0;
   result: Uint8Array | null = null;
   underWay = false;
   /** Of an append: where attempts under this id were taken back. */
@@ -40,6 +42,7 @@ export class SlotRow extends Row {
       requestDigest: Buffer.from(this.digest, "latin1"),
       ...(this.result ? { result: this.result } : {}),
       underWay: this.underWay,
+      ...(this.callHash ? { callHash: this.callHash } : {}),
       ...(this.takenBack.length > 0
         ? { takenBack: [...this.takenBack], takenBackRevision: this.takenBackRevision }
         : {}),

@@ -4,6 +4,7 @@ import { type Entry, type Finish, type Rule, violated } from "./rule.js";
 /** Commands that a new owner may send before it has resolved what it inherited. */
 const BEFORE_RESOLUTION: ReadonlySet<string> = new Set([
   "cancelPending",
+  "rejectCall",
   "disconnectSession",
   "takeoverDone",
   "moveSession",

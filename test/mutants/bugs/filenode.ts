@@ -11,10 +11,8 @@ export const FILENODE_BUGS = {
   },
   noLeaseCheckBeforeReply: {
     rule: "files",
-    breaks: "a call on a handle does not check the node lease again before its response",
-    patches: [
-      ["filenode/calls/call.js", "core.admit(call.session);\n        return result;", "return result;"],
-    ],
+    breaks: "a call does not check the node lease again before its response",
+    patches: [["filenode/calls/serve.js", "admitResponse(core, call); return reply;", "return reply;"]],
   },
   lateWriteAfterTakeover: {
     rule: "files",

@@ -44,7 +44,7 @@ export const STATE_BUGS = {
   requestMismatchIgnored: {
     rule: "B6",
     breaks: "another payload under a known request id gets the stored reply",
-    patches: [["state/steps/reply-cache.js", "if (slot.digest !== digest && !mayDiffer)", "if (false)"]],
+    patches: [["state/steps/reply-cache.js", "if (!isSame && !mayDiffer)", "if (false)"]],
   },
   replayExecutesAgain: {
     rule: "B2",

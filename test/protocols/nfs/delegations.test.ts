@@ -250,6 +250,16 @@ describe("NFS delegations and the back channel", () => {
       await at.world.until(renamed);
     });
 
+  it("a rename by path recalls its source and its target at once", async () => {
+    const files = [fh, await at.a.put("g", "text", directory)];
+    const stateids = [await delegated(), await delegated(files[1])];
+    const renamed = rename("d/g", "d/f");
+    await pass(1_000);
+    assert.equal(callbacks.recalled.length, 2);
+    for (const [i, stateid] of stateids.entries()) await holder.on(files[i] ?? fh, ops.delegreturn(stateid));
+    await at.world.until(renamed);
+  });
+
   it("a client whose sequence id is not found is told to make a new session", async () => {
     const stateid = await delegated();
     callbacks.sequenceId = 1_000;

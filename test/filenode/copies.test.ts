@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { ErrorCode } from "../../src/wire/errors.js";
+import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 import { PosixCaller } from "./posix-caller.js";
 import { quiet, TestClient, type TestNode, World } from "./world.js";
 
@@ -97,14 +97,16 @@ describe("copies of one request (semantics.md B8)", () => {
     await client.must({ makeDirectory: at }, { request });
   });
 
-  it("are not rejected while another of them may still succeed", async () => {
+  it("are not rejected for a full disk, which leaves the id free, while another of them may still succeed", async () => {
+    await createJob();
     let release = () => {};
     held = new Promise((resolve) => (release = resolve));
     const request = client.requestId();
     const slow = client.must({ remove: at }, { request });
     await quiet();
-    await client.refused(ErrorCode.OUTCOME_UNKNOWN, { remove: at }, { request, replay: true });
-    await createJob();
+    held = Promise.reject(new HoldfastError(ErrorCode.DISK_FULL, "no space"));
+    held.catch(() => {});
+    await client.refused(ErrorCode.OUTCOME_UNKNOWN, { remove: at }, { request });
     release();
     await slow;
     await client.must({ remove: at }, { request, replay: true });
