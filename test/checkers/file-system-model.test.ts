@@ -23,6 +23,13 @@ describe("the model of a file system", () => {
     assert.ok(!isAccepted("", [put("a", "1")], [REMOVE], [REMOVE, {}, true]));
   });
 
+  it("excuses the denied removal of a tree only for a file that is open in it", () => {
+    const tree: Step[] = [[mkdir("a")], [put("a/x", "1")]];
+    const denied: Step = [{ op: "remove", path: "a", what: "tree" }, { error: "ACCESS_DENIED" }];
+    assert.ok(isAccepted('a/x="1" a=directory', ...tree, open("a/x", "h"), denied));
+    assert.ok(!isAccepted('a/x="1" a=directory', ...tree, denied));
+  });
+
   it("rejects a call that has failed and had an effect", () => {
     for (const error of ["DISK_FULL", "OBJECT_NAME_COLLISION"])
       assert.ok(!isAccepted("a=directory", [mkdir("a"), { error }]));

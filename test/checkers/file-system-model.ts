@@ -13,7 +13,14 @@ export type Kind = "file" | "directory" | "special";
 
 /** `id` is unique in a history. It names the handle of an open, and the file that a call creates. */
 export type FileCall =
-  | { readonly op: "make"; readonly path: string; readonly id: string; readonly kind: Kind }
+  /** `file`: the directory comes with a file of this name, whose content is `id`. */
+  | {
+      readonly op: "make";
+      readonly path: string;
+      readonly id: string;
+      readonly kind: Kind;
+      readonly file?: string;
+    }
   | { readonly op: "open"; readonly path: string; readonly id: string; readonly how: Disposition }
   | { readonly op: "put"; readonly path: string; readonly id: string; readonly data: string }
   | { readonly op: "remove"; readonly path: string; readonly what: "file" | "directory" | "tree" | "any" }
@@ -26,7 +33,7 @@ export type FileCall =
       readonly posix: boolean;
     }
   | { readonly op: "resize"; readonly path: string; readonly size: number }
-  | { readonly op: "stat"; readonly path: string }
+  | { readonly op: "stat" | "touch"; readonly path: string }
   | { readonly op: "append"; readonly handle: string; readonly data: string }
   | { readonly op: "write"; readonly handle: string; readonly offset: number; readonly data: string }
   | { readonly op: "truncate"; readonly handle: string; readonly size: number }
@@ -214,7 +221,10 @@ function perform(state: State, call: FileCall): Success | Reason[] {
     case "make": {
       const reasons = lookUp(state, path, true);
       if (reasons.length > 0) return reasons;
-      return { state: withName(withInode(state, call.id, { kind: call.kind }), path, call.id) };
+      const made = withName(withInode(state, call.id, { kind: call.kind }), path, call.id);
+      if (call.file === undefined) return { state: made };
+      const inner = `${call.id}${call.file}`;
+      return { state: withName(withInode(made, inner, { content: call.id }), `${path}/${call.file}`, inner) };
     }
     case "put": {
       const file = fileAt(inode?.kind === "special" ? moved(state, path, null) : state, path, call.id);
@@ -228,6 +238,8 @@ function perform(state: State, call: FileCall): Success | Reason[] {
     case "resize":
       if (inode?.kind !== "file") return inode ? ["wrongKind"] : lookUp(state, path);
       return { state: withInode(state, id, { content: resized(inode.content, call.size) }) };
+    case "touch":
+      return inode ? { state } : lookUp(state, path);
     case "stat":
       return inode ? { state, value: inode.kind } : lookUp(state, path);
   }
@@ -235,9 +247,12 @@ function perform(state: State, call: FileCall): Success | Reason[] {
 
 /** Sessions that are not POSIX neither replace an open file nor move or remove a tree with one, and reject the name of a special file. */
 function mayBeDenied(state: State, call: FileCall): boolean {
-  if (call.op === "remove" && call.what === "tree" && hasEntries(state, call.path)) return true;
-  if (call.op === "rename" && !call.posix && (call.to in state.names || hasEntries(state, call.path)))
-    return true;
+  const open = Object.keys(state.names).filter((name) =>
+    Object.values(state.handles).includes(state.names[name] ?? ""),
+  );
+  const movesTree = (call.op === "remove" && call.what === "tree") || (call.op === "rename" && !call.posix);
+  if (movesTree && open.some((name) => isBelow(name, call.path))) return true;
+  if (call.op === "rename" && !call.posix && open.includes(call.to)) return true;
   const paths = [...("path" in call ? [call.path] : []), ...("to" in call ? [call.to] : [])];
   return paths.some((path) => inodeAt(state, path)?.kind === "special");
 }

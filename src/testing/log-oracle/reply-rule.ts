@@ -1,4 +1,5 @@
 import type { Applied } from "../../state/api.js";
+import { classOf, ErrorCode } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { type Entry, type Finish, key, type Rule, violated } from "./rule.js";
 
@@ -11,7 +12,7 @@ interface Known {
 
 /**
  * A call that has its id is executed once, whatever happens to its response, and another call under the same id never
- * (semantics.md B6).
+ * (semantics.md B6). A call that was rejected for good is not executed afterwards (B8).
  */
 export class ReplyRule implements Rule {
   private readonly slots = new Map<string, Known>();
@@ -32,8 +33,17 @@ export class ReplyRule implements Rule {
   }
 
   private called(entry: Entry, slot: string, sequence: number, result: v1.ICommandResult): void {
-    if (result.error) return;
     const known = this.slots.get(slot);
+    const rejection = entry.command.rejectCall;
+    if (rejection && !result.error && !rejection.replaces && known?.sequence === sequence && known.final)
+      violated(
+        "exactly once",
+        entry,
+        `"${known.call}" was rejected after its response (${slot}, ${sequence})`,
+      );
+    const isRejected = rejection ? !result.error : isStored(result.error) && !result.repeated;
+    if (isRejected) this.slots.set(slot, { sequence, call: "a rejected call", final: true });
+    if (result.error || rejection) return;
     const call = callText(entry);
     if (known !== undefined && sequence <= known.sequence) {
       if (result.repeated) {
@@ -61,16 +71,33 @@ export class ReplyRule implements Rule {
       const slot = this.parked.get(pendingDone.pendingId ?? 0);
       this.parked.delete(pendingDone.pendingId ?? 0);
       const known = this.slots.get(slot ?? "");
-      if (known === undefined || !pendingDone.result || pendingDone.result.error) continue;
-      known.final = isFinal(pendingDone.result);
+      if (known === undefined || !pendingDone.result) continue;
+      const { error } = pendingDone.result;
+      known.final = error ? isStored(error) : isFinal(pendingDone.result);
       const effect = pendingDone.result.open?.effect?.id ?? pendingDone.result.effect?.effect?.id;
       if (effect && slot !== undefined) this.effects.set(effect, slot);
     }
     const finished = entry.command.finishEffect;
-    if (!finished || result.error) return;
+    if (
+      !finished ||
+      (result.error && !(finished.error?.code === result.error.code && isStored(result.error)))
+    )
+      return;
     const known = this.slots.get(this.effects.get(finished.effectId ?? 0) ?? "");
     if (known !== undefined) known.final = true;
   }
+}
+
+/** The state gives these also to a command that has not got as far as its slot. */
+const BEFORE_THE_SLOT: readonly ErrorCode[] = [
+  ErrorCode.INVALID_ARGUMENT,
+  ErrorCode.LIMIT_EXCEEDED,
+  ErrorCode.DISK_FULL,
+  ErrorCode.REQUEST_MISMATCH,
+];
+
+function isStored(error: v1.IErrorDetail | null | undefined): boolean {
+  return !!error && classOf(error.code ?? 0) === "final" && !BEFORE_THE_SLOT.includes(error.code ?? 0);
 }
 
 function isFinal(result: v1.ICommandResult): boolean {

@@ -1,6 +1,7 @@
 import type { Bugs } from "../bug.js";
 
 const COORDINATOR = "coordinator/coordinator.js";
+const SERVE = "filenode/calls/serve.js";
 
 /** Known bugs that need a node which is ill but not dead, or clients that race on one file. */
 export const LEAN_BUGS = {
@@ -20,7 +21,55 @@ export const LEAN_BUGS = {
   replayedRemovalOfNothing: {
     rule: "B6",
     breaks: "the replay of a removal succeeds although there is nothing to remove",
-    patches: [["filenode/calls/names.js", "(await firstResponseOf(core, call)) === null", "!call.replay"]],
+    patches: [
+      [
+        SERVE,
+        "const staysFree =",
+        "if (replay && error.code === ErrorCode.OBJECT_NAME_NOT_FOUND) return { done: {} }; const staysFree =",
+      ],
+    ],
+  },
+  renameThroughHandle: {
+    rule: "B8",
+    breaks: "the library opens a file to rename it, and its handle follows another client's rename",
+    patches: [
+      [
+        "client/session.js",
+        "const source = parsePath(from);",
+        `const opened = await this.open(from, { access: 0x10080 });
+        try { return await opened.rename(to, options); } finally { await opened.close(); }
+        const source = parsePath(from);`,
+      ],
+    ],
+  },
+  closedHandleHidesAppend: {
+    rule: "B8",
+    breaks: "an append that was done gets FILE_CLOSED, because its handle has gone with its node",
+    patches: [
+      ["client/call-book.js", "!call.uncertain || !mayLast", "true"],
+      [SERVE, "return orDoneBefore(core, call, request, error);", "throw error;"],
+    ],
+  },
+  failedStatRejectsReplay: {
+    rule: "B8",
+    breaks: "a copy of a call that meets a failed system call is rejected, whatever its other copies do",
+    patches: [
+      [
+        SERVE,
+        "if (isRetry) throw error;",
+        "if (isRetry || error.code === ErrorCode.STORAGE_FAILED) throw error;",
+      ],
+    ],
+  },
+  rejectionNotStored: {
+    rule: "B8",
+    breaks: "a late copy of a rejected call is executed",
+    patches: [[SERVE, "leavesIdFree(call, error);", "true;"]],
+  },
+  otherCallGetsResponse: {
+    rule: "B8",
+    breaks: "a call that its handler rejects gets the success of another call with its id",
+    patches: [["filenode/calls/outcome.js", "!isSameCall(slot.callHash, call.hash)", "false"]],
   },
   fullMemberLeads: {
     rule: "succession",

@@ -4,6 +4,7 @@ import { SimClock, SimProcess } from "../../../src/testing/sim/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
 import { DelegatedFile } from "./delegated-file.js";
 import { Counter, Journal, Notice } from "./files.js";
+import { counted } from "./library.js";
 import { Names } from "./names.js";
 import { NfsFile } from "./nfs-file.js";
 import { NfsMount } from "./nfs-mount.js";
@@ -120,7 +121,7 @@ export class Clients {
       deadlineMs: TIMEOUT_MS,
       sessionTimeoutMs: TIMEOUT_MS,
     });
-    this.sessions.set(process, session);
+    this.sessions.set(process, counted(session, this.world.sim.tally));
     const open = (name: FileName) => session.open(`demo:/${name}`, { disposition: "open-if" });
     const handles = {
       counter: await open("counter"),

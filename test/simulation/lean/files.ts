@@ -107,7 +107,11 @@ export class Journal extends SharedFile {
     const value = `w${offset}`;
     this.written.add(offset);
     const written = handle.write(offset, recordOf(value)).then(() => offset);
-    this.acknowledge(value, await unless(ErrorCode.FILE_LOCK_CONFLICT, written));
+    // A replay that meets a lock says nothing of the first attempt.
+    this.acknowledge(
+      value,
+      await unless(ErrorCode.OUTCOME_UNKNOWN, unless(ErrorCode.FILE_LOCK_CONFLICT, written)),
+    );
   }
 
   async readLocked(handle: Handle): Promise<void> {

@@ -7,11 +7,15 @@ import type { ClusterNode } from "../../../src/testing/cluster-world/cluster-nod
 import { Violation } from "../../../src/testing/sim/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
 import type { Vfs } from "../../../src/vfs/api.js";
+import { type Interceptor, interceptVfs } from "../../../src/vfs/intercept.js";
+import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
+import { NAMES_DIRECTORY } from "../../checkers/name-client.js";
 import { HostMount, type SimClient } from "./host-mount.js";
 import { note } from "./node.js";
 import type { LeanWorld } from "./world.js";
 
 const MONITOR_MS = 500;
+const CONTENDED = new RegExp(`^${NAMES_DIRECTORY}/(?!own-)`);
 
 /**
  * The hosts' mounts of the share, and a storage that evicts them as CephFS does: unsynced writes are lost, and each call fails.
@@ -21,6 +25,8 @@ export class Mounts {
   readonly comparesStalls = true;
   /** The mean time that a host's slow mount adds to each call. */
   readonly delayUs = new Map<ClusterNode, number>();
+  /** How often a single system call on a contended name fails without any effect, from 0 to 1. */
+  failureRate = 0;
   private readonly hosts = new Map<ClusterNode, HostMount>();
 
   constructor(
@@ -107,7 +113,16 @@ export class Mounts {
     note(this.world.sim, `${name}/${incarnation} is over`);
   }
 
-  watch(_node: ClusterNode, shares: ReadonlyMap<string, Vfs>): Map<string, Vfs> {
-    return new Map(shares);
+  watch(node: ClusterNode, shares: ReadonlyMap<string, Vfs>): Map<string, Vfs> {
+    const { sim } = this.world;
+    const dice = sim.seeds.stream(`failing calls of ${node.name}`);
+    const failing: Interceptor = ({ kind, path }, run) => {
+      const mayFail = (kind === "lookup" || kind === "change") && CONTENDED.test(path);
+      if (!mayFail || !dice.chance(this.failureRate)) return run();
+      sim.tally.fault("system call failed");
+      note(sim, `${node.name}: a ${kind} of ${path} fails`);
+      return Promise.reject(new HoldfastError(ErrorCode.STORAGE_FAILED, `${path}: input/output error`));
+    };
+    return new Map([...shares].map(([share, vfs]) => [share, interceptVfs(vfs, failing)]));
   }
 }

@@ -5,6 +5,7 @@ import { type SimProcess, Violation } from "../../../src/testing/sim/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
 import { describeTree, type Inode, problemOfHistory } from "../../checkers/file-system-model.js";
 import { NAMES_DIRECTORY, NameClient, NameHistory } from "../../checkers/name-client.js";
+import { counted } from "./library.js";
 import { NfsHost } from "./nfs-host.js";
 import { note } from "./node.js";
 import { whenSpace } from "./space.js";
@@ -23,7 +24,7 @@ export class Names {
     private readonly world: LeanWorld,
     private readonly prng: Prng,
   ) {
-    this.history = new NameHistory(() => world.sim.nowUs);
+    this.history = new NameHistory(() => world.sim.nowUs, true);
   }
 
   /** Resolves with the step of a new client. */
@@ -47,7 +48,7 @@ export class Names {
       stopWatching = session.on("lost", ({ error }) =>
         world.follow(Promise.reject(new Violation("sessions last", error.message))),
       );
-      return session;
+      return counted(session, world.sim.tally);
     };
     const client = new NameClient(number, await connect(), posix, this.history, prng);
     if (number === 1) await client.session.mkdir(`demo:/${NAMES_DIRECTORY}`);

@@ -7,6 +7,7 @@ import { Clients } from "./clients.js";
 import { type Fault, FAULTS } from "./faults.js";
 import { KEY_SITUATIONS, KeyService } from "./key-service.js";
 import { hasHolders, Holders } from "./holders.js";
+import { LIBRARY_SITUATIONS } from "./library.js";
 import { type LeanNode, note } from "./node.js";
 import { forceTransfer, rebalance, replaceMember } from "./operator.js";
 import { SECOND_US } from "./outages.js";
@@ -34,6 +35,7 @@ const LASTING_FAULTS: readonly Fault[] = [
 
 export const LEAN_SITUATIONS = [
   ...CALL_SITUATIONS,
+  ...LIBRARY_SITUATIONS,
   "NFS client reconnected",
   "NFS delegation recalled",
   "NFS delegation revoked",
@@ -90,7 +92,9 @@ class LeanRun {
     const replaced = prng.chance(0.2) ? replaceMember(world, prng) : Promise.resolve();
     world.follow(replaced);
     world.streams.faults = { delayed: prng.pick([0, 0.01, 0.03]), doubled: prng.pick([0, 0.1, 0.3]) };
+    world.fences.failureRate = world.sim.seeds.stream("failing calls").pick([0, 0.01, 0.05]);
     await this.passingFaults(ROUNDS);
+    world.fences.failureRate = 0;
     world.streams.faults = { ...world.streams.faults, delayed: 0 };
     await this.finish("liveness", "a member is still being replaced", replaced);
     await this.lastingFaults();
@@ -193,10 +197,10 @@ class LeanRun {
       const leader = world.nodes.find(({ replica }) => replica === world.leader())?.name;
       if (leader !== undefined && leader !== leaders.at(-1)) leaders.push(leader);
     }
-    if (leaders.length > MOVES_MAX + 1)
+    if (leaders.length === 0 || leaders.length > MOVES_MAX + 1)
       throw new Violation(
         "leadership settles",
-        `${leaders.join(", ")} have led; faults: ${world.outages.describe()}`,
+        `${leaders.join(", ") || "no members"} have led; faults: ${world.outages.describe()}`,
       );
   }
 

@@ -18,6 +18,8 @@ const FIRST_FACTOR = 8;
 const FIRST_COPY_ID = 2 ** 41;
 const UNKNOWN = { code: ErrorCode.OUTCOME_UNKNOWN, message: "the request was sent twice" };
 
+const NEVER_SUCCEEDS = { link: { share: "demo", path: "missing", targetPath: "missing too" } };
+
 /** How often a request is harmed, from 0 to 1. */
 export interface RequestFaults {
   readonly delayed: number;
@@ -34,6 +36,8 @@ export class LeanStreams extends SimStreams {
     readonly simulation: Simulation,
     network: SimNetwork<() => void>,
     readonly dice: Prng,
+    /** A request has got the success of this other one. */
+    readonly onWrongSuccess: (request: v1.IFileRequest) => void,
   ) {
     super(simulation, network, simulation.seeds.stream("streams"));
   }
@@ -145,6 +149,16 @@ class DoublingStream implements StreamEvents<v1.IFileResponse> {
         this.diverted.set(id, collect);
         this.link.send(request);
         sendCopy(collect);
+      },
+      "another request under a used id": () => {
+        this.diverted.set(id, (response) => {
+          this.events.onMessage(response);
+          // A change of a handle's mode is idempotent, and stores no response.
+          if (response.error || request.setHandle || this.isClosed) return;
+          this.diverted.set(++this.lastCopyId, ({ error }) => error ?? this.streams.onWrongSuccess(request));
+          this.link.send({ id: this.lastCopyId, context: { ...request.context, replay }, ...NEVER_SUCCEEDS });
+        });
+        this.link.send(request);
       },
       "request sent again after its response": () => {
         this.diverted.set(id, (response) => {

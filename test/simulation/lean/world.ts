@@ -14,6 +14,7 @@ import { LeanLinks } from "./links.js";
 import { LeanNode } from "./node.js";
 import { Mounts } from "./mounts.js";
 import { Outages, SECOND_US } from "./outages.js";
+import { Outcomes } from "./outcomes.js";
 import { LeanStreams } from "./streams.js";
 
 const POLL_US = 50_000;
@@ -38,6 +39,7 @@ export class LeanWorld implements ClusterParts {
   readonly outages: Outages;
   readonly fences: Mounts;
   private readonly checks = new ClusterChecks(this);
+  private readonly outcomes = new Outcomes();
   private failure: unknown = null;
 
   constructor(readonly sim: Simulation) {
@@ -54,11 +56,17 @@ export class LeanWorld implements ClusterParts {
     this.cutsOneConnection = settings.cutsOneConnection;
     this.network = new SimNetwork(sim, seeds.stream("network"), (_from, _to, run) => run());
     this.peers = new LeanLinks(this);
-    this.streams = new LeanStreams(sim, this.network, seeds.stream("requests"));
+    this.streams = new LeanStreams(sim, this.network, seeds.stream("requests"), (request) => {
+      this.failure ??= new Violation(
+        "one outcome",
+        `another call got the success of ${JSON.stringify(request)}`,
+      );
+    });
     this.streams.observer = {
       answered: (node, session, startUs, request, response, wasParked) => {
         const call = changeOf(request);
         if (call && !response.error) sim.tally.situation(situationOf(call));
+        this.guard(() => this.outcomes.responded(session, request, response));
         this.guard(() => this.checks.answered(node, session, startUs, request, response, wasParked));
       },
       noticed: (...notice) => this.guard(() => this.checks.noticed(...notice)),
