@@ -5,7 +5,7 @@ BASE_PORT ?= 7401
 NODE ?= node
 STORAGE ?= local
 
-.PHONY: help up demo lab deb test test-slow test-soak build install lint format unit oracle sim mutants chaos figures bench bench-files bench-clients bench-webdav bench-failover bench-peers bench-scale bench-nfs-scale bench-keys bench-stores explore release record picture clean
+.PHONY: help up demo lab deb test test-slow test-soak build install lint format unit oracle sim mutants chaos figures bench bench-locks bench-files bench-clients bench-webdav bench-failover bench-peers bench-scale bench-nfs-scale bench-keys bench-stores explore release record picture clean
 
 .DEFAULT_GOAL := help
 
@@ -71,9 +71,13 @@ chaos: build ## kill, suspend and partition real processes; SECONDS=n SEED=n FEN
 figures: build ## measure every table of the manual and write it there, as root on an idle machine; ONLY=section,...
 	@ONLY="$(ONLY)" $(NODE) dist/bench/figures.js
 
-bench: build ## measure durable operations per second against etcd, and file throughput against Samba; JSON=file
+bench: build ## measure durable operations per second and named locks against etcd and ZooKeeper, and file throughput against Samba, as root; JSON=file
 	@JSON="$(JSON)" $(NODE) dist/bench/main.js
+	@$(NODE) dist/bench/locks/main.js
 	@$(NODE) dist/bench/files/main.js
+
+bench-locks: build ## measure named locks against etcd and ZooKeeper, and with many waiters and holders, as root; ONLY=rates,crowds ROUNDS=n
+	@ONLY="$(ONLY)" ROUNDS="$(ROUNDS)" $(NODE) dist/bench/locks/main.js
 
 bench-files: build ## measure file throughput against Samba; ONLY=large,folder,smb,windows,acls,listing,kernel ROUNDS=n JSON=file
 	@ONLY="$(ONLY)" ROUNDS="$(ROUNDS)" JSON="$(JSON)" $(NODE) dist/bench/files/main.js

@@ -1,6 +1,8 @@
 import { join } from "node:path";
 import { Client, credentials } from "@grpc/grpc-js";
 import protobuf from "protobufjs";
+import { cached } from "../test/lab/cache.js";
+import { unpackFromSid } from "../test/lab/sid.js";
 import { freeBasePort } from "./ports.js";
 import { Child, waitFor } from "./processes.js";
 
@@ -46,8 +48,15 @@ export interface EtcdCluster {
   stop(): Promise<void>;
 }
 
+/** etcd 3.5, which Debian 12 lacks. The first call downloads it, as root. */
+async function etcdProgram(): Promise<string> {
+  const root = await cached("etcd-sid", (directory) => unpackFromSid(directory, ["etcd-server"]));
+  return join(root, "usr/bin/etcd");
+}
+
 /** Starts three etcd members with their defaults (fsync on) and finds the leader. */
 export async function startEtcd(directory: string): Promise<EtcdCluster> {
+  const program = await etcdProgram();
   const base = await freeBasePort([0, 1, 2, 10, 11, 12]);
   const members = [0, 1, 2].map((i) => ({
     name: `e${i}`,
@@ -57,7 +66,7 @@ export async function startEtcd(directory: string): Promise<EtcdCluster> {
   const initial = members.map((member) => `${member.name}=${member.peer}`).join(",");
   const children = members.map(
     (member) =>
-      new Child(member.name, "etcd", [
+      new Child(member.name, program, [
         ...["--name", member.name, "--data-dir", join(directory, member.name)],
         ...["--listen-client-urls", `http://${member.client}`],
         ...["--advertise-client-urls", `http://${member.client}`],

@@ -13,7 +13,6 @@ import { isInstalled } from "./h2load.js";
 import { startHoldfast } from "./holdfast-cluster.js";
 import { handleLoad } from "./handle-load.js";
 import { h2Load, keyServer, PLACES, type Plan, streamLoad, unaryLoad } from "./holdfast-load.js";
-import { lockLoad } from "./lock-load.js";
 import { publish } from "./markdown.js";
 import { machine, print, throughputTable } from "./report.js";
 import { inTurns, type Series } from "./turns.js";
@@ -28,7 +27,6 @@ const { values } = parseArgs({
     "no-etcd": { type: "boolean", default: false },
     "no-unary": { type: "boolean", default: false },
     "stream-only": { type: "boolean", default: false },
-    "locks-only": { type: "boolean", default: false },
     json: { type: "string", default: process.env["JSON"] ?? "" },
   },
 });
@@ -52,8 +50,7 @@ try {
       values.json,
       `${JSON.stringify({ schemaVersion: 1, machine: where, seconds: plan.seconds, rows }, null, 2)}\n`,
     );
-  if (!values["locks-only"])
-    publish("operations", [[`Rounds: ${values.rounds}, of ${plan.seconds} s each.`], throughputTable(rows)]);
+  publish("operations", [[`Rounds: ${values.rounds}, of ${plan.seconds} s each.`], throughputTable(rows)]);
   if (profile !== null) console.log(`CPU profiles of the nodes are in ${profile}`);
   process.exitCode = rows.some((row) => row.errors > 0) ? 1 : 0;
 } catch (error) {
@@ -67,13 +64,10 @@ try {
 async function measure(): Promise<void> {
   const cluster = await startHoldfast(join(directory, "holdfast"), profile);
   const keys = keyServer(cluster);
-  const etcd = values["no-etcd"] || !isInstalled("etcd") ? null : await startEtcd(join(directory, "etcd"));
-  if (etcd === null) console.log("etcd is not measured: it is not installed, or was left out");
+  const etcd = values["no-etcd"] ? null : await startEtcd(join(directory, "etcd"));
   if (!isInstalled("h2load")) console.log("h2load is not installed (nghttp2-client): no figures from it");
   const withUnary = !values["no-unary"] && !values["stream-only"];
   try {
-    if (values["locks-only"])
-      return void rows.push(...(await lockLoad(cluster, etcd, plan, Number(values.rounds))));
     // What is compared takes turns.
     await together([
       await streamLoad(cluster, keys, plan),
@@ -87,7 +81,6 @@ async function measure(): Promise<void> {
           etcd === null ? [] : etcdH2Load(etcd, plan, place),
         ]);
     if (!values["stream-only"]) rows.push(...(await handleLoad(cluster, plan)));
-    if (!values["stream-only"]) rows.push(...(await lockLoad(cluster, etcd, plan, Number(values.rounds))));
   } finally {
     keys.close();
     await Promise.all([cluster.stop(), etcd?.stop()]);

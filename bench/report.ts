@@ -4,7 +4,6 @@ import Table from "cli-table3";
 import { build as thisBuild } from "../src/runtime/version.js";
 import type { Row } from "./cpu-cost.js";
 import { PLACES } from "./holdfast-load.js";
-import { LOCK_LOADS } from "./lock-load.js";
 import { figure, table as markdownTable } from "./markdown.js";
 import { ratios, spread } from "./results.js";
 
@@ -73,10 +72,7 @@ export function throughputTable(rows: readonly Row[]): string[] {
       );
     }),
   ]);
-  const locks = LOCK_LOADS.flatMap(({ operation, inFlight }) =>
-    compare(operation, find("holdfast", operation, inFlight), find("etcd", operation, inFlight)),
-  );
-  return markdownTable(["throughput", "etcd", "Holdfast", "ratio"], [...throughputs, ...locks]);
+  return markdownTable(["throughput", "etcd", "Holdfast", "ratio"], throughputs);
 }
 
 /** For the terminal. */
