@@ -119,6 +119,7 @@ export class IncomingLink {
       frame.stateDigest ||
       frame.report ||
       frame.heartbeat ||
+      frame.lockRenewal ||
       frame.clientNetwork
     )
       return null;
