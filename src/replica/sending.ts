@@ -53,7 +53,7 @@ function keeps(member: Member, append: Message): boolean {
   return true;
 }
 
-/** Every open, close and change of a name causes these. Other nodes take note of them, and no call waits for that. */
+/** Opens, closes, changes of a name and new keys cause these. Other nodes take note of them, and no call waits for that. */
 const ROUTINE_EVENTS: ReadonlySet<string> = new Set([
   EventKind.handleOpened,
   EventKind.handleResumed,
@@ -62,6 +62,8 @@ const ROUTINE_EVENTS: ReadonlySet<string> = new Set([
   EventKind.effectFinished,
   EventKind.fileModified,
   EventKind.delegationUsed,
+  EventKind.keyClaimed,
+  EventKind.keyReleased,
 ]);
 
 /** True if a call may wait until another node than `self` has this event. */

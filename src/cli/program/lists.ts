@@ -73,7 +73,7 @@ export function addLists(program: Command): void {
       ),
     );
   addCommand(keys, "drop-intent <key>", {
-    does: "Give up the effect that blocks a resume key; its request counts as not done",
+    does: "Remove the intent that blocks a resume key; its request counts as not done",
     examples: ["holdfast keys drop-intent counters/c"],
     globals: "cluster+output",
   }).action(

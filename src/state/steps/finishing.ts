@@ -59,6 +59,8 @@ export function finishEffect(tx: Tx, effect: EffectRow, reported: v1.IFinishEffe
     ? undo(tx, effect, handle, outcome.error)
     : FINISHERS[effect.r.kind](tx, effect, outcome);
   storeFinalResponse(tx, session, effect.r.request, result);
+  // No node acts on the outcome of a foreign effect, and the event would show its intent to every watcher.
+  if (effect.r.key !== "" && tx.has("keyLifetimes")) return result;
   const text = `effect ${effect.r.id} on ${effect.r.share}:${effect.r.path}`;
   tx.emit(
     EventKind.effectFinished,

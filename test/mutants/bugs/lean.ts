@@ -131,6 +131,17 @@ export const LEAN_BUGS = {
     breaks: "a key that is released and claimed again gets an epoch that it has had",
     patches: [["state/steps/key-rows.js", "retireKeyEpoch(tx, key.epoch);", ""]],
   },
+  voidEffectRepeats: {
+    rule: "resume keys",
+    breaks: "a resolve that returns nothing counts as not done",
+    patches: [
+      [
+        "client/key-requests.js",
+        "await this.resolve(stored.intent, context);",
+        "(await this.resolve(stored.intent, context)) ?? NOT_DONE;",
+      ],
+    ],
+  },
   leaseWithoutBarrier: {
     rule: "F10",
     breaks: "a write at a node that has not heard of a lease yet never breaks it",
