@@ -6,7 +6,7 @@ import { unpackFromSid } from "../test/lab/sid.js";
 import { freeBasePort } from "./ports.js";
 import { Child, waitFor } from "./processes.js";
 
-/** The few fields of etcd's v3 API that a put, a lock and a status need, in our own words. */
+/** The few fields of etcd's v3 API that a put, a transaction, a lock and a status need, in our own words. */
 const root = protobuf.Root.fromJSON({
   nested: {
     Put: {
@@ -16,6 +16,14 @@ const root = protobuf.Root.fromJSON({
     Lock: { fields: { name: { type: "bytes", id: 1 }, lease: { type: "int64", id: 2 } } },
     LockReply: { fields: { key: { type: "bytes", id: 2 } } },
     Unlock: { fields: { key: { type: "bytes", id: 1 } } },
+    Compare: {
+      fields: { key: { type: "bytes", id: 3 }, version: { type: "int64", id: 4 } },
+      // Zero has to be sent, too.
+      oneofs: { expected: { oneof: ["version"] } },
+    },
+    Operation: { fields: { put: { type: "Put", id: 2 } } },
+    Txn: { fields: { compare: { type: "Compare", id: 1 }, success: { type: "Operation", id: 2 } } },
+    TxnReply: { fields: { succeeded: { type: "bool", id: 2 } } },
     PutReply: { fields: {} },
     Status: { fields: {} },
     Header: { fields: { memberId: { type: "uint64", id: 2 } } },
@@ -25,6 +33,7 @@ const root = protobuf.Root.fromJSON({
   },
 });
 const Put = root.lookupType("Put");
+const [Txn, TxnReply] = [root.lookupType("Txn"), root.lookupType("TxnReply")];
 const StatusReply = root.lookupType("StatusReply");
 const nothing = () => Buffer.alloc(0);
 
@@ -43,6 +52,8 @@ export interface EtcdCluster {
   readonly leader: Child;
   readonly followers: readonly Child[];
   put(key: string, value: Uint8Array): Promise<void>;
+  /** One transaction: puts the value if the key has had so many puts. */
+  putAt(key: string, version: number, value: Uint8Array): Promise<boolean>;
   /** A client of the lock service with a lease of its own. Its function takes a lock and releases it. */
   locker(member: number): Promise<(name: string) => Promise<void>>;
   stop(): Promise<void>;
@@ -91,6 +102,12 @@ export async function startEtcd(directory: string): Promise<EtcdCluster> {
       leader: children[at] as Child,
       followers: children.filter((_, i) => i !== at),
       put: (key, value) => unary(client, ETCD_PUT_PATH, encodePut(key, value), 10_000).then(() => undefined),
+      async putAt(name, version, value) {
+        const key = Buffer.from(name);
+        const request = Txn.encode({ compare: { key, version }, success: { put: { key, value } } }).finish();
+        const reply = await unary(client, "/etcdserverpb.KV/Txn", Buffer.from(request), 10_000);
+        return (TxnReply.decode(reply) as { succeeded?: boolean }).succeeded === true;
+      },
       locker(member) {
         const options = { "grpc.enable_http_proxy": 0, "grpc.use_local_subchannel_pool": 1 };
         const own = new Client(addresses[member] as string, credentials.createInsecure(), options);

@@ -1,6 +1,7 @@
 /**
- * `make bench-keys`: the death of a file server with many resume keys, and the rate of stores beside the last release.
- * Environment: KEYS (100,000), ROUNDS (5).
+ * `make bench-keys`: the death of a file server with many resume keys, the rate of stores beside the last release, that of
+ * `once` beside etcd, and three times as many keys that expire.
+ * Environment: KEYS (100,000), ROUNDS (5), ONLY (takeover, stores, once, expiry).
  */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -11,24 +12,16 @@ import { askAny } from "../src/admin/ask.js";
 import * as library from "../src/client/index.js";
 import { LATEST_RELEASE, moduleOf, releaseProgram } from "../test/upgrade/release-program.js";
 import { type HoldfastCluster, startHoldfast } from "./holdfast-cluster.js";
-import { figure, publish, table } from "./markdown.js";
+import { expiringKeys, IN_FLIGHT, inParallel, requestRates, spread } from "./key-requests.js";
+import { publish, table } from "./markdown.js";
 
 const KEYS = Number(process.env["KEYS"] || 100_000);
 const ROUNDS = Number(process.env["ROUNDS"] || 5);
+const ONLY = process.env["ONLY"];
 const STATE = Buffer.alloc(256, 1);
-const IN_FLIGHT = 64;
 const STORE_MS = 2_000;
 const POLL_MS = 5;
 const WITHIN_MS = 60_000;
-
-const inParallel = (workers: number, work: (worker: number) => Promise<void>) =>
-  Promise.all(Array.from({ length: workers }, (_, worker) => work(worker)));
-
-function spread(values: readonly number[]): string {
-  const sorted = values.toSorted((a, b) => a - b);
-  const at = (index: number) => figure(sorted.at(index) ?? Number.NaN);
-  return `${at(Math.floor(sorted.length / 2))} (${at(0)} to ${at(-1)})`;
-}
 
 /** Times in ms from the owner's end, and the longest store of another service meanwhile. */
 async function takeover({ addresses: nodes }: HoldfastCluster) {
@@ -116,8 +109,7 @@ async function storeRows(directory: string): Promise<string[][]> {
   }
 }
 
-const directory = mkdtempSync(join(tmpdir(), "holdfast-keys-"));
-try {
+async function takeoverTable(directory: string): Promise<string[]> {
   const takeovers: Awaited<ReturnType<typeof takeover>>[] = [];
   for (let round = 0; round < ROUNDS; round++) {
     const cluster = await startHoldfast(join(directory, `takeover-${round}`), null);
@@ -131,19 +123,30 @@ try {
     what,
     spread(takeovers.map((each) => each[field])),
   ];
-  publish("keys", [
-    [`Rounds: ${ROUNDS}. Each cell has the median and the range.`],
-    table(
-      [`a server with ${KEYS.toLocaleString("en-US")} keys and a lease of 1 s dies`, "ms"],
-      [
-        row("until its peer has a key that it claims", "claimedMs"),
-        row("until the peer has all keys", "movedMs"),
-        row("until the peer has been told of each", "toldMs"),
-        row("longest store of another service meanwhile", "longestMs"),
-      ],
-    ),
-    table(["work", LATEST_RELEASE, "this build"], await storeRows(directory)),
-  ]);
+  return table(
+    [`a server with ${KEYS.toLocaleString("en-US")} keys and a lease of 1 s dies`, "ms"],
+    [
+      row("until its peer has a key that it claims", "claimedMs"),
+      row("until the peer has all keys", "movedMs"),
+      row("until the peer has been told of each", "toldMs"),
+      row("longest store of another service meanwhile", "longestMs"),
+    ],
+  );
+}
+
+const directory = mkdtempSync(join(tmpdir(), "holdfast-keys-"));
+try {
+  const parts = {
+    takeover: () => takeoverTable(directory),
+    stores: async () => table(["work", LATEST_RELEASE, "this build"], await storeRows(directory)),
+    once: () => requestRates(directory, ROUNDS),
+    expiry: () => expiringKeys(directory, 3 * KEYS),
+  };
+  const paragraphs = [[`Rounds: ${ROUNDS}. A cell with a range has the median before it.`]];
+  for (const [name, measure] of Object.entries(parts))
+    if (!ONLY || ONLY.split(",").includes(name)) paragraphs.push(await measure());
+  assert.ok(paragraphs.length > 1, `ONLY names some of ${Object.keys(parts).join(", ")}`);
+  publish("keys", paragraphs);
 } finally {
   rmSync(directory, { recursive: true, force: true });
 }
