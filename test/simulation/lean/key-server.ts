@@ -3,6 +3,7 @@ import {
   ErrorCode,
   HoldfastError,
   NOT_DONE,
+  RequestFailed,
   ResumeKeys,
 } from "../../../src/client/index.js";
 import { resolveOptions } from "../../../src/client/options.js";
@@ -16,9 +17,23 @@ import type { LeanWorld } from "./world.js";
 const DEADLINE_MS = 4_000;
 const RESTART_US = 300_000;
 
+/** How long the key of a payment stays. */
+export const PAYMENT_TTL_MS = 3_000;
+
 interface Intent {
   readonly request: number;
 }
+
+/** Each attempt at a payment draws its own receipt, so a second effect shows as a second one. */
+interface Payment {
+  readonly receipt: string;
+}
+
+/** For each key of a payment: when each receipt was first written. */
+export type Receipts = Map<string, Map<string, number>>;
+
+/** An error of the storage that passes. */
+const hiccup = () => new HoldfastError(ErrorCode.STORAGE_FAILED, "the storage has failed for a moment");
 
 /** The storage that all servers share: for each key, the requests that have taken effect. Nothing here prevents a second effect. */
 export type Ledger = Map<string, number[]>;
@@ -26,11 +41,13 @@ export type Ledger = Map<string, number[]>;
 /** A file server on the library, with a supervisor that starts it again once it has lost its lease. */
 export class KeyServer {
   private life = 0;
+  private attempts = 0;
   private running: {
     process: SimProcess;
     network: KeyNetwork;
     keys: ResumeKeys;
     epochs: Map<string, number>;
+    resolve: (intent: Intent | Payment, context: EffectContext) => Promise<unknown>;
   } | null = null;
   private readonly clock: SimClock;
   private readonly leaseMs: number;
@@ -40,6 +57,7 @@ export class KeyServer {
     private readonly world: LeanWorld,
     private readonly prng: Prng,
     private readonly ledger: Ledger,
+    private readonly receipts: Receipts,
     private readonly isBehindBalancer: boolean,
   ) {
     this.clock = new SimClock(world.sim, 0.995 + prng.fraction() / 100, 5_000);
@@ -60,6 +78,10 @@ export class KeyServer {
       this.kill();
       world.sim.after(RESTART_US, () => this.start());
     };
+    const resolve = (intent: Intent | Payment, context: EffectContext) =>
+      "receipt" in intent
+        ? this.writeReceipt(process, intent, context)
+        : this.resolve(process, intent, context);
     const keys = new ResumeKeys(
       network,
       process.runtime(),
@@ -69,12 +91,12 @@ export class KeyServer {
         group: "ledger",
         address: name,
         leaseMs: this.leaseMs,
-        resolve: (intent: Intent, context) => this.resolve(process, intent, context),
+        resolve,
         onRecall: ({ key }) => void epochs.delete(key),
         onLeaseLost: restart,
       },
     );
-    this.running = { process, network, keys, epochs };
+    this.running = { process, network, keys, epochs, resolve };
     keys.register().catch(restart);
   }
 
@@ -107,23 +129,61 @@ export class KeyServer {
     );
   }
 
-  /** Appends a request to the key's ledger, and responds with its place there. */
+  /** Appends a request to the key's ledger, and responds with its place there. Some requests tell that by failing for good. */
   append(key: string, request: number): Promise<number> {
     return this.call((keys, _epochs, process) =>
-      keys.once(key, request, {
-        intent: () => ({ request }),
-        effect: (intent, context) => this.effect(process, intent, context),
-      }),
+      keys
+        .once(key, request, {
+          intent: () => ({ request }),
+          effect: (intent, context) => this.effect(process, intent, context),
+        })
+        .catch((error: unknown) => {
+          if (error instanceof RequestFailed) return error.details as number;
+          throw error;
+        }),
     );
   }
 
-  private async effect(
+  /** Runs the one request of a key that expires. Its effect is also `resolve`, and returns nothing. */
+  pay(key: string): Promise<true> {
+    const intent = () => ({ receipt: `${this.name}.${++this.attempts}` });
+    const effect = this.running?.resolve ?? (() => undefined);
+    return this.call((keys) => keys.once(key, { intent, effect, ttlMs: PAYMENT_TTL_MS }).then(() => true));
+  }
+
+  private async effect(process: SimProcess, { request }: Intent, context: EffectContext): Promise<number> {
+    const place = await this.change(process, context, `request ${request}`, () => {
+      const entries = this.ledger.get(context.key) ?? [];
+      this.ledger.set(context.key, entries);
+      return entries.push(request);
+    });
+    if (request % 5 === 0) throw new RequestFailed("it has failed for good", place);
+    return place;
+  }
+
+  private writeReceipt(process: SimProcess, { receipt }: Payment, context: EffectContext): Promise<void> {
+    return this.change(process, context, `receipt ${receipt}`, () => {
+      const written = this.receipts.get(context.key) ?? new Map<string, number>();
+      this.receipts.set(context.key, written);
+      if (!written.has(receipt)) written.set(receipt, this.world.sim.nowUs);
+    });
+  }
+
+  /** Changes the storage under the lease. Before and after that it may throw, or outlast the caller's deadline. */
+  private async change<T>(
     process: SimProcess,
-    { request }: Intent,
     { key, epoch, checkLease }: EffectContext,
-  ): Promise<number> {
+    what: string,
+    write: () => T,
+  ): Promise<T> {
     const { world, prng } = this;
-    const work = () => new Promise<void>((go) => world.sim.after(prng.exponential(50_000), process.bind(go)));
+    const work = async () => {
+      const isSlow = prng.chance(0.01);
+      const forUs = isSlow ? 1_100 * DEADLINE_MS : prng.exponential(50_000);
+      await new Promise<void>((go) => world.sim.after(forUs, process.bind(go)));
+      if (isSlow) world.sim.tally.situation("effect of a key outlasted its deadline");
+      if (prng.chance(0.03)) throw hiccup();
+    };
     await work();
     checkLease();
     if (world.nodes.some(({ replica }) => (replica?.state.key(key)?.epoch ?? 0) > epoch))
@@ -132,12 +192,10 @@ export class KeyServer {
           new Violation("one owner of a key", `${this.name} holds its lease, and ${key} has moved`),
         ),
       );
-    const entries = this.ledger.get(key) ?? [];
-    this.ledger.set(key, entries);
-    const place = entries.push(request);
-    note(world.sim, `${this.name} has done request ${request} of ${key} at epoch ${epoch}`);
+    const result = write();
+    note(world.sim, `${this.name} has done ${what} of ${key} at epoch ${epoch}`);
     await work();
-    return place;
+    return result;
   }
 
   private async resolve(

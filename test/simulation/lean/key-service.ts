@@ -8,13 +8,16 @@ import { Violation } from "../../../src/testing/sim/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
 import { HoldfastError } from "../../../src/wire/errors.js";
 import type { v1 } from "../../../src/wire/index.js";
-import { KeyServer, type Ledger } from "./key-server.js";
+import { KeyServer, type Ledger, PAYMENT_TTL_MS, type Receipts } from "./key-server.js";
 import { note } from "./node.js";
 import { SECOND_US } from "./outages.js";
 import type { LeanWorld } from "./world.js";
 
 export const KEY_SITUATIONS = [
+  "effect of a key outlasted its deadline",
+  "key expired and was claimed again",
   "key handed over",
+  "key recalled by a claim",
   "repeated request got its stored response",
   "unfinished effect of a key resolved",
 ];
@@ -38,9 +41,11 @@ const keyModel: SequentialModel<number, Access, number> = {
 /**
  * Three file servers on resume keys, with their clients and an operator who moves their keys. One client stores and reads a key's
  * state, and its history must be linearizable. Another sends numbered requests, each of which must take effect exactly once.
+ * A third repeats a few payments, each of which must take effect once for as long as its key lives.
  */
 export class KeyService {
   private readonly ledger: Ledger = new Map();
+  private readonly receipts: Receipts = new Map();
   private readonly servers: KeyServer[];
   private readonly history: Operation<Access, number>[] = [];
   /** By epoch of the stored key: who got it, and when. */
@@ -54,7 +59,7 @@ export class KeyService {
     private readonly prng: Prng,
   ) {
     this.servers = ["s1", "s2", "s3"].map(
-      (name) => new KeyServer(name, world, prng, this.ledger, name === "s3"),
+      (name) => new KeyServer(name, world, prng, this.ledger, this.receipts, name === "s3"),
     );
   }
 
@@ -62,6 +67,7 @@ export class KeyService {
     for (const server of this.servers) server.start();
     this.world.follow(this.sendRequests());
     this.world.follow(this.storeStates());
+    this.world.follow(this.sendPayments());
   }
 
   /** Perhaps harms a server, or moves its keys. */
@@ -84,6 +90,16 @@ export class KeyService {
     const [kind, begin] = prng.pick(Object.entries(harm));
     if (prng.chance(0.25)) world.outages.begin(`file server ${kind}`, [], forUs, begin());
     if (prng.chance(0.2)) this.transfer(server.name);
+    if (prng.chance(0.3))
+      world.follow(this.recall(prng.pick(this.servers), prng.pick([STORED, REQUESTS])).catch(expected));
+  }
+
+  /** A server asks the living owner for a key, whatever that is doing under it. */
+  private async recall(server: KeyServer, key: string): Promise<void> {
+    const { owner, epoch } = this.world.leader()?.state.key(key) ?? {};
+    if (!epoch || owner === server.name) return;
+    await server.call((keys) => keys.claim(key, new Uint8Array(0), { expectEpoch: epoch }));
+    this.world.sim.tally.situation("key recalled by a claim");
   }
 
   private transfer(node: string): void {
@@ -136,6 +152,29 @@ export class KeyService {
         throw new Violation("exactly once", `request ${request} has the response ${result}`);
       if (isRepeat) world.sim.tally.situation("repeated request got its stored response");
       this.responded = request;
+    }
+  }
+
+  private async sendPayments(): Promise<void> {
+    const { world, prng } = this;
+    for (; !this.isOver; await world.pause(prng.exponential(400_000))) {
+      const [server, key] = [prng.pick(this.servers), `payment/${prng.below(3)}`];
+      const { result } = await this.attempt(server, server.pay(key));
+      if (result && !this.receipts.has(key))
+        throw new Violation("exactly once", `${key} has a response, and no effect`);
+    }
+  }
+
+  /** Cluster time follows the clocks of the leaders, which may run a little fast. */
+  private checkPayments(): void {
+    for (const [key, written] of this.receipts) {
+      const timesUs = [...written.values()];
+      if (timesUs.some((atUs, i) => atUs - (timesUs[i - 1] ?? -Infinity) < 950 * PAYMENT_TTL_MS))
+        throw new Violation(
+          "exactly once",
+          `${key} has taken effect twice in its time to live: at ${timesUs.join()}`,
+        );
+      if (timesUs.length > 1) this.world.sim.tally.situation("key expired and was claimed again");
     }
   }
 
@@ -201,6 +240,7 @@ export class KeyService {
         "exactly once",
         `${this.responded} requests have responses, and the effects are ${effects.join()}`,
       );
+    this.checkPayments();
     const { verdict, longest } = checkLinearizable(this.history, keyModel, STEPS_MAX);
     const told = ({ input, output, callUs, returnUs }: Operation<Access, number>) =>
       `${JSON.stringify(input)} from ${callUs} to ${returnUs}: ${output}`;
