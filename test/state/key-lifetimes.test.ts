@@ -115,6 +115,7 @@ describe("the time to live of a resume key", () => {
     const { begunEffectId } = world.ok(claim("s1", { ttlMs: 1_000, intent: INTENT }));
     world.pass(60_000);
     world.ok(finish(begunEffectId));
+    assert.deepEqual(world.eventsOf("effect-finished"), [], "no watcher gets the intent");
     world.nowMs += 1_000;
     const [expiry = {}] = world.machine.due(world.nowMs, 1);
     world.ok({ storeKey: { ...by("s1"), epoch: 1 } });

@@ -63,8 +63,10 @@ export function claimKey(tx: Tx, command: Decoded<v1.IClaimKey>): v1.ICommandRes
       `resume key "${key}" is owned by ${row.owner} at epoch ${row.epoch}`,
       { owner: tx.store.address(row.owner), epoch: row.epoch },
     );
-    // With the state, a peer can give a stored response.
-    return hasLifetimes ? { ...rejection, key: row.toRecord() } : rejection;
+    if (!hasLifetimes) return rejection;
+    // A peer can then give a stored response, and sees whether the owner is at work.
+    const effects = tx.store.effects.ofKey(key).map(({ r }) => ({ id: r.id }));
+    return { ...rejection, key: row.toRecord(), effects };
   }
   if (hasLifetimes && !orphaned) return recall(tx, row, owner, claimant);
   moveKey(tx, row, claimant);
