@@ -34,6 +34,8 @@ export class NamedLockService implements LockService {
   readonly waits = new Map<string, Set<Wait>>();
   readonly channels = new Set<Channel>();
   readonly renewals: LockRenewals;
+  /** Why a caller may not take the lock with a plain name. Set by the node, which knows who is who. */
+  refusal: (caller: LockCaller, name: string) => HoldfastError | null = () => null;
   private readonly timeouts: LockTimeouts;
   private readonly endings: (() => void)[];
 
@@ -100,6 +102,8 @@ class Channel implements LockChannel {
     const { principal, address, ingress } = this.caller;
     const { id } = holderIds(principal, request);
     const { share, name } = this.nameOf(request.name ?? "");
+    const refusal = share === "" ? this.service.refusal(this.caller, name) : null;
+    if (refusal !== null) throw refusal;
     const holder = request.holder ?? "";
     const claim: v1.ILockClaimRecord = {
       id,
