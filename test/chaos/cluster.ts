@@ -2,6 +2,7 @@ import type { ChildProcess } from "node:child_process";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
+import { parse, stringify } from "yaml";
 import type { StoreKind } from "../../src/storage/index.js";
 import type { Host } from "../lab/host.js";
 import { Lab } from "../lab/lab.js";
@@ -14,12 +15,16 @@ import { createDisk, type TestDisk } from "./disks.js";
 import { fenceConfig, type FenceKind, type Stop } from "./fences.js";
 import type { NodeRow } from "./records.js";
 
-/** One node of the test: a host, a disk, a process. */
-export interface ChaosNode {
+/** One of the three lasting nodes, with a disk of its own. */
+export interface ChaosNode extends ChaosProcess {
+  readonly disk: TestDisk;
+}
+
+/** A node's host and its process. */
+export interface ChaosProcess {
   readonly name: string;
   readonly host: Host;
   readonly inLab: LabNode;
-  readonly disk: TestDisk;
   process: ChildProcess | null;
   /** How often it ended by itself, with which code: anything but what a fault explains is a finding. */
   readonly exits: { readonly code: number | null; readonly signal: string | null; readonly atMs: number }[];
@@ -38,6 +43,8 @@ export class ChaosCluster {
   readonly stops: Stop[] = [];
   /** How often the fence command has killed a node. */
   fenced = 0;
+  /** Nodes that have joined for a while. Each has a new name and Raft id. */
+  private readonly added: ChaosProcess[] = [];
 
   private constructor(
     /** Holds the disks. */
@@ -68,12 +75,32 @@ export class ChaosCluster {
       return { name, host, inLab, disk: disks[i] as TestDisk, process: null, exits: [], revival: null };
     });
     const cluster = new ChaosCluster(dir, lab, nodes, share);
-    for (const node of nodes) {
-      const { fenced } = cluster.#files(node);
-      writeFileSync(fenced, "");
-      giveToService(fenced);
-    }
+    for (const node of nodes) cluster.#prepareFence(node);
     return cluster;
+  }
+
+  #prepareFence(node: ChaosProcess): void {
+    const { fenced } = this.#files(node);
+    writeFileSync(fenced, "");
+    giveToService(fenced);
+  }
+
+  /** Makes the host and the configuration of a node that is to join. */
+  async addHost(): Promise<{ node: ChaosProcess; raftId: number }> {
+    const raftId = this.nodes.length + this.added.length + 1;
+    const name = `n${raftId}`;
+    const inLab = await this.lab.addNode(name, `10.77.0.${100 + raftId}`, join(this.folder, name));
+    const model = parse(readFileSync(this.lab.nodes[0].configFile, "utf8")) as {
+      cluster: { members: object[] };
+    };
+    const { grpc, http, data } = inLab;
+    const members = [...model.cluster.members, { name, raftId, grpc, http }];
+    const cluster = { ...model.cluster, members, join: true };
+    writeFileSync(inLab.configFile, stringify({ ...model, name, data, cluster, listen: { grpc, http } }));
+    const node = { name, host: inLab.host, inLab, process: null, exits: [], revival: null };
+    this.added.push(node);
+    this.#prepareFence(node);
+    return { node, raftId };
   }
 
   get endpoints(): string[] {
@@ -87,7 +114,7 @@ export class ChaosCluster {
   }
 
   /** Starts a node's process in its host, unless it runs. `environment` for a clock of its own. */
-  start(node: ChaosNode, environment: Readonly<Record<string, string>> = {}): void {
+  start(node: ChaosProcess, environment: Readonly<Record<string, string>> = {}): void {
     this.#stayDown(node);
     if (node.process !== null) return;
     node.inLab.environment = environment;
@@ -109,21 +136,21 @@ export class ChaosCluster {
   }
 
   /** Ends the watchdog of a node: nobody reports the node's end then, until it is started again. */
-  endWatchdog(node: ChaosNode): Promise<void> {
+  endWatchdog(node: ChaosProcess): Promise<void> {
     return end(node.inLab.watchdog, "SIGKILL");
   }
 
   /** What the fence command and the harness know of each other by (kill-node.sh). */
-  #files(node: ChaosNode): { pid: string; fenced: string } {
+  #files(node: ChaosProcess): { pid: string; fenced: string } {
     const base = join(this.lab.directory, node.name);
     return { pid: `${base}.pid`, fenced: `${base}.fenced` };
   }
 
-  #wasFenced(node: ChaosNode, pid: string): boolean {
+  #wasFenced(node: ChaosProcess, pid: string): boolean {
     return readFileSync(this.#files(node).fenced, "utf8").trim() === pid;
   }
 
-  #stayDown(node: ChaosNode): void {
+  #stayDown(node: ChaosProcess): void {
     if (node.revival !== null) clearTimeout(node.revival);
     node.revival = null;
   }
@@ -133,7 +160,7 @@ export class ChaosCluster {
   }
 
   /** Ends a process and waits until it is gone. */
-  async end(node: ChaosNode, signal: "SIGKILL" | "SIGTERM"): Promise<void> {
+  async end(node: ChaosProcess, signal: "SIGKILL" | "SIGTERM"): Promise<void> {
     await end(node.inLab.process, signal);
     this.#stayDown(node);
   }
@@ -183,8 +210,8 @@ export class ChaosCluster {
   /** Ends everything and removes hosts, disks and files. */
   async close(keepFiles: boolean): Promise<void> {
     await this.share.thaw();
-    for (const node of this.nodes) {
-      await node.disk.thaw();
+    for (const node of this.nodes) await node.disk.thaw();
+    for (const node of [...this.nodes, ...this.added]) {
       await this.endWatchdog(node);
       await this.end(node, "SIGKILL");
     }

@@ -4,6 +4,7 @@ import { delayPackets, losePackets, restoreLink } from "../lab/links.js";
 import { nowUs } from "./records.js";
 import { CLOCK_LAG_MS, clockLibrary, OwnClock } from "./clock.js";
 import type { ChaosCluster, ChaosNode } from "./cluster.js";
+import { growAndShrink } from "./five-members.js";
 
 /** Waits, in the harness only: how long a fault lasts is part of the fault. */
 export type Pause = (ms: number) => Promise<void>;
@@ -200,6 +201,7 @@ export const FAULTS: readonly Fault[] = [
       await victim.disk.thaw();
     },
   },
+  { name: "five-members", aims: "all", run: growAndShrink },
   {
     // Every process at once. What the kernel has in its cache survives this, unlike a real power cut.
     name: "kill-all",

@@ -177,6 +177,17 @@ export class Lab {
     }
   }
 
+  /** A further host with its mount, for a node that joins. It is not among `nodes`, and has no configuration yet. */
+  async addNode(name: string, address: string, data: string): Promise<LabNode> {
+    const { network, storage, mountPoint } = this;
+    await network.add(name, address);
+    const setup = { storage, mountPoint, data, virtualIps: () => [], hasKeepalived: false };
+    const node = new LabNode(network, network.host(name), setup);
+    await node.mount();
+    await node.host.must(["install", "-d", `-o${SERVICE_ID}`, `-g${SERVICE_ID}`, data]);
+    return node;
+  }
+
   async #setUp(): Promise<void> {
     mkdirSync(this.mountPoint);
     const [n1, n2, n3] = this.nodes;
