@@ -10,8 +10,8 @@ export interface Growth {
   readonly of: "keys" | "outcome" | "other";
 }
 
-/** By field number: BeginEffect, ClaimKey, StoreKey and Batch. What these add depends on their fields. */
-const DECODED = new Set([41, 60, 61, 100]);
+/** By field number: BeginEffect, ClaimKey, StoreKey, Batch, AcquireLock and ReleaseLock. What these add depends on their fields. */
+const DECODED = new Set([41, 60, 61, 100, 110, 111]);
 const DEFINE_SHARE = 8;
 const NONE: Growth = { bytes: 0, of: "other" };
 
@@ -38,10 +38,12 @@ function bySize(encoded: Uint8Array): Growth {
   return { bytes: encoded.length + 2 * RECORD_BYTES, of: "other" };
 }
 
-/** A claim of a key that exists adds nothing, so failovers go on. Our own effects end within moments. */
+/** A key or a holder that exists adds nothing, so failovers go on. Our own effects end within moments. */
 function byFields(command: Command, state: StateView): Growth {
   const { claimKey, storeKey, beginEffect, batch } = command;
   const ofKeys = (bytes: number): Growth => ({ bytes, of: "keys" });
+  const holder = command.acquireLock?.claim ?? command.releaseLock;
+  if (holder) return state.lockClaim(holder.id) ? NONE : { bytes: 2 * RECORD_BYTES, of: "other" };
   if (storeKey) return ofKeys(storeKey.state.length - (state.key(storeKey.key)?.state?.length ?? 0));
   if (beginEffect && !beginEffect.effect?.key) return NONE;
   if (batch || (claimKey && state.key(claimKey.key))) return NONE;
