@@ -26,6 +26,11 @@ export class KeyGroups {
     return !this.admitsByRule(group) && this.inheritedGroup() === group;
   }
 
+  /** The listed group that keeps this certificate from a named lock: its locks begin with its name and a slash. */
+  closesLock(name: string): string | undefined {
+    return this.listed().find((group) => name.startsWith(`${group}/`) && !this.admits(group));
+  }
+
   /** The groups that `tls.keyGroups` names. */
   listed(): string[] {
     return Object.keys(this.policy.keyGroups?.() ?? {});

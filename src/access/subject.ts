@@ -68,6 +68,17 @@ export class Subject {
     return new KeyGroups(this.principal, () => this.is("operator"), this.policy);
   }
 
+  /** Why it may not take the lock with this plain name; null when it may. */
+  lockRefusal(name: string): HoldfastError | null {
+    const group = this.groups.closesLock(name);
+    if (group === undefined) return null;
+    const text = `the locks that begin with ${group}/ are private, and their group does not admit ${this.principal}`;
+    this.refused("Acquire", text);
+    return new HoldfastError(ErrorCode.PERMISSION_DENIED, text, {
+      next: `choose another name, or add ${this.principal} to the group in tls.keyGroups of every node`,
+    });
+  }
+
   /** The record of a file server or of one of our nodes, as this node has it. */
   node(name: string): v1.INodeRecord | undefined {
     return this.policy.node?.(name);

@@ -5,6 +5,7 @@ import { ErrorCode, errorDetail } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import type { Subject } from "./subject.js";
 import { shareOf } from "../wire/conditions.js";
+import { BUILT_IN_SHARE, lockPath } from "../wire/named-locks.js";
 import type { KeptEvent } from "../wire/notable-events.js";
 
 const NONE = new Uint8Array(0);
@@ -42,14 +43,18 @@ export class View {
 
   readonly has = ({
     share,
+    path,
     principal,
   }: {
     readonly share?: string | null;
+    readonly path?: string | null;
     readonly principal?: string | null;
-  }): boolean =>
-    principal === this.subject.principal
-      ? this.subject.sees(share ?? "")
-      : this.subject.seesPaths(share ?? "");
+  }): boolean => {
+    const { subject } = this;
+    const lock = share === BUILT_IN_SHARE ? path?.slice(lockPath("").length) : undefined;
+    if (lock !== undefined && subject.groups.closesLock(lock) !== undefined) return false;
+    return principal === subject.principal ? subject.sees(share ?? "") : subject.seesPaths(share ?? "");
+  };
 
   /** False for a text that names a share which the caller may not use, as `share NAME` or `NAME:path`. */
   readonly mayRead = (text: string | null | undefined): boolean =>

@@ -13,6 +13,7 @@ import { type ConfigSources, type NodeConfig, unguardedAddress } from "./config.
 import { lockDataDirectory, prepareDataDirectory, writePidFile } from "./data-directory.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 import { RpcGuard } from "../rpc/server/guard.js";
+import { Subject } from "../access/subject.js";
 import { policyOf } from "./grpc-policy.js";
 import { GrpcServer } from "../rpc/server/server.js";
 import { HealthChecks } from "./health.js";
@@ -306,7 +307,11 @@ async function assemble(
   grpc.add({ name: "Admin", definition: services.Admin, handlers });
   metrics = metricsText(meter, view, virtualIps, conditions, () => log.droppedLines());
   addHealthChecks(health, view);
-  const guard = new RpcGuard(policyOf(config, replica, rights), runtime);
+  const policy = policyOf(config, replica, rights);
+  const guard = new RpcGuard(policy, runtime);
+  if (config.tls !== undefined)
+    roles.coordinator.locks.refusal = ({ principal, address }, name) =>
+      new Subject(principal, address, policy, runtime.audit).lockRefusal(name);
   rights.onChange(() => guard.recheck());
   const grpcPort = await grpc.listen(guard);
   undo.add("links to coordinators", () => roles.hangUp());

@@ -6,7 +6,7 @@ import { View } from "../../src/access/views.js";
 import { Authority } from "../../src/cli/certs/authority.js";
 import { certifyGroup } from "../../src/cli/commands/certs.js";
 import { makeContext } from "../../src/cli/context.js";
-import { connectKeys, type ResumeKeys } from "../../src/client/index.js";
+import { connect, connectKeys, type ResumeKeys } from "../../src/client/index.js";
 import { rejectCommand } from "../../src/coordinator/caller-gate.js";
 import type { StateView } from "../../src/state/index.js";
 import { ErrorCode } from "../../src/wire/errors.js";
@@ -92,6 +92,36 @@ describe("groups of file servers with TLS and default settings", () => {
     await server("anna", "anna", "billing").register();
     node.configure([], { tls });
     await until("anna is shut out", WITHIN_MS, async () => !(await sees()));
+  });
+
+  it("have private locks once tls.keyGroups lists them", async () => {
+    const tls = { ca: "certs/ca.crt", cert: "certs/n1.crt", key: "certs/n1.key", operators: ["chief"] };
+    const nodes = [`localhost:${node.ports.grpc}`];
+    const billing = await connect({ nodes, tls: tlsOf("billing") });
+    const cron = await connect({ nodes, tls: tlsOf("cron") });
+    const paths = async (certificate: string) => {
+      const { handles } = await node.rpc<v1.IListLocksReply>("Admin/ListLocks", {}, certificate);
+      return String(handles?.map(({ path }) => path));
+    };
+    try {
+      await billing.lock("billing/run");
+      await cron.lock("billing-report");
+      node.configure([], { tls: { ...tls, keyGroups: { billing: ["anna"] } } });
+      await until(
+        "the lock is hidden",
+        WITHIN_MS,
+        async () => (await paths("cron")) === ".locks/billing-report",
+      );
+      for (const name of ["billing/other", ".cluster:/.locks/billing/other"]) {
+        await assert.rejects(cron.lock(name), DENIED);
+        await assert.rejects(node.rpc("Locks/Acquire", { name, holder: "h" }, "cron"), DENIED);
+      }
+      await billing.lock("billing/other");
+      for (const certificate of ["billing", "anna", "chief"])
+        assert.match(await paths(certificate), /billing\/run/);
+    } finally {
+      await Promise.all([billing.close(), cron.close()]);
+    }
   });
 });
 
