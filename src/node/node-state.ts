@@ -1,3 +1,4 @@
+import { budgetConditions } from "../replica/budget.js";
 import type { Replica } from "../replica/api.js";
 import { clusterVersionOf, NEWEST_LEVEL } from "../state/index.js";
 import { FORMAT_VERSION } from "../storage/index.js";
@@ -141,6 +142,7 @@ export function conditionsOf(view: NodeView): Condition[] {
   const isLate = loopP99Ms > config.options.loopDelayDegradedMs;
   return [
     ...replica.conditions(),
+    ...budgetConditions(replica.state.usage(), replica.budget()),
     ...view.conditions(),
     ...faultConditions(replica, config.name),
     ...(view.certificates?.conditions() ?? []),

@@ -3,6 +3,7 @@
  * part of what the log means, and members may differ in it.
  */
 import type { Index } from "../raft/index.js";
+import type { StateUsage } from "../state/index.js";
 import { CLUSTER, type Condition, condition } from "../wire/conditions.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
@@ -83,10 +84,7 @@ export function reserve(member: Member, command: Uint8Array, budget: Budget): v1
   return errorDetail(ErrorCode.DISK_FULL, `${text}, so this is rejected`, { node, next: NEXT });
 }
 
-export function budgetConditions(member: Member): Condition[] {
-  const budget = budgetOf(member);
-  if (budget.bytes === Infinity) return [];
-  const { bytes, keyBytes } = member.machine.usage();
+export function budgetConditions({ bytes, keyBytes }: StateUsage, budget: Budget): Condition[] {
   const [part, text] =
     bytes / budget.bytes >= keyBytes / budget.keyBytes
       ? [bytes / budget.bytes, stateText(bytes, budget.bytes)]

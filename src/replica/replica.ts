@@ -14,7 +14,7 @@ import type {
 } from "./api.js";
 import type { ReplicaConfig, ReplicaDeps } from "./deps.js";
 import { losses } from "./forgotten.js";
-import { type Budget, budgetConditions, budgetOf } from "./budget.js";
+import { type Budget, budgetOf } from "./budget.js";
 import { conditionsOf, failAll, healthOf } from "./health.js";
 import { peerEvents } from "./inbox.js";
 import { changeMembers, handOver, transferLeadership } from "./leadership.js";
@@ -182,13 +182,7 @@ export class ReplicaNode implements Replica {
 
   conditions(): Condition[] {
     const { member } = this;
-    return [
-      ...conditionsOf(member),
-      ...meetingProblems(member),
-      ...losses(member),
-      ...differences(member),
-      ...budgetConditions(member),
-    ];
+    return [...conditionsOf(member), ...meetingProblems(member), ...losses(member), ...differences(member)];
   }
 
   budget(): Budget {

@@ -4,7 +4,7 @@ export { EventKind } from "./events.js";
 export { clusterVersionOf, NEWEST_LEVEL, supports } from "./versions.js";
 export { createStateMachine } from "./machine.js";
 export { FORMAT_VERSION } from "./store.js";
-export { RECORD_BYTES } from "./usage.js";
+export { RECORD_BYTES, type StateUsage } from "./usage.js";
 export { Access, specificAccess } from "./rules/access.js";
 export { isInItem, movesKeys } from "./rules/key-items.js";
 export { certificateOf, groupOf, isPeerOf } from "./steps/placement.js";

@@ -55,7 +55,7 @@ export const CONDITIONS = {
   DATA_DISK_FULL: row("error", "The disk of a node's data directory is nearly full. It hands leadership over; if all are full, opens and locks are rejected.", "free space there"),
   DATA_DISK_STALLED: row("error", "A write to a node's log does not return.", "check the disk of its data directory"),
   DATA_DISK_SLOW: row("warning", "Writes to a node's log are slow, which delays clients.", "check the disk of its data directory"),
-  STATE_FULL: row("error", "The cluster's state, or the part of it for resume keys, has used up its budget. What would add to it is rejected.", "release what is not needed, or give every node a larger heap: see docs/operating/sizing.md"),
+  STATE_FULL: row("warning", "The cluster's state, or the part of it for resume keys, has used up its budget. What would add to it is rejected.", "release what is not needed, or give every node a larger heap: see docs/operating/sizing.md"),
   STATE_NEARLY_FULL: row("warning", "The cluster's state, or the part of it for resume keys, has used 80% of its budget.", "release what is not needed, or give every node a larger heap: see docs/operating/sizing.md"),
   NODE_LAGS: row("warning", "A member is seconds behind the leader's log. It catches up by itself if it can.", "check that node's data disk and its load"),
   REPEATED_FAILOVERS: row("warning", "A node has failed over at least three times within an hour.", "holdfast failovers"),

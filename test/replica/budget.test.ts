@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import type { Replica } from "../../src/replica/api.js";
+import { budgetConditions } from "../../src/replica/budget.js";
 import { createStateMachine, NEWEST_LEVEL } from "../../src/state/index.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { LEAVING } from "../../src/wire/lease-term.js";
@@ -39,7 +40,10 @@ describe("the state's budget", () => {
       nodeIncarnation: 1,
     },
   });
-  const codes = () => cluster.leader?.conditions().map(({ code }) => code);
+  const codes = () => {
+    const leader = cluster.leader ?? assert.fail();
+    return budgetConditions(leader.state.usage(), leader.budget()).map(({ code }) => code);
+  };
 
   /** Returns the first rejection. */
   async function fill(command: (i: number) => v1.ICommand): Promise<v1.IErrorDetail> {

@@ -109,7 +109,8 @@ export const CODES: Readonly<Record<keyof typeof ErrorCode, CodeText>> = {
     next: "holdfast status -o wide",
   },
   DISK_FULL: {
-    means: "The share, or the node's own disk, has too little free space for this call.",
+    means:
+      "The share, the node's own disk, or the budget of the cluster's state has too little free space for this call.",
     caller: "Free space; closing, renewing and deleting still work.",
     next: "df on the share and on the node's data directory, then holdfast status",
   },
