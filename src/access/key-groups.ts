@@ -1,5 +1,5 @@
 /** Which certificates belong to a group of file servers, and so see and take its resume keys. */
-import { groupOf } from "../state/index.js";
+import { groupOf } from "../wire/server-record.js";
 import type { Policy } from "./subject.js";
 
 export class KeyGroups {

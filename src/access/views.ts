@@ -1,6 +1,6 @@
 /** What a caller is shown of the state: only shares that it may use, and nothing by which it could pass for another client. */
 import { createHash } from "node:crypto";
-import { groupOf } from "../state/index.js";
+import { groupOf } from "../wire/server-record.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import type { Subject } from "./subject.js";

@@ -2,7 +2,7 @@ import type { Index, RaftStatus, RaftId } from "../raft/index.js";
 import type { StateView } from "../state/index.js";
 import type { Revocations } from "../storage/index.js";
 import type { v1 } from "../wire/index.js";
-import type { Budget } from "./budget.js";
+import type { Budget } from "./reservations.js";
 import { type Condition } from "../wire/conditions.js";
 
 /** How long and under which conditions a proposal may wait. */

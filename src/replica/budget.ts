@@ -2,13 +2,13 @@
  * The state's budget in bytes. The leader keeps what would exceed it out of the log, as it does on a full disk, so the budget is no
  * part of what the log means, and members may differ in it.
  */
-import type { Index } from "../raft/index.js";
 import type { StateUsage } from "../state/index.js";
 import { CLUSTER, type Condition, condition } from "../wire/conditions.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
-import { type Growth, growthOf } from "./growth.js";
+import { growthOf } from "./growth.js";
 import type { Member } from "./member.js";
+import type { Budget } from "./reservations.js";
 
 /** How much of the budget resume keys may use. An effect that is done gets its outcome even when no new one may begin. */
 const KEY_PARTS = { keys: 0.6, outcome: 0.75 } as const;
@@ -19,44 +19,9 @@ const FULL = 0.98;
 const RETRY_MS = 100;
 const NEXT = "release what is not needed, or give every node a larger heap: see docs/operating/sizing.md";
 
-export interface Budget {
-  readonly bytes: number;
-  readonly keyBytes: number;
-}
-
-/** What commands in the log may still add: the state counts a record when it is written. */
-export class Reservations {
-  bytes = 0;
-  keyBytes = 0;
-  private readonly byAppend: (Budget & { readonly index: Index })[] = [];
-  private open = { bytes: 0, keyBytes: 0 };
-
-  add({ bytes, of }: Growth): void {
-    for (const sums of [this, this.open]) {
-      sums.bytes += bytes;
-      if (of !== "other") sums.keyBytes += bytes;
-    }
-  }
-
-  /** What was added since the last call is in the log up to `index`. */
-  appended(index: Index): void {
-    if (this.open.bytes === 0) return;
-    this.byAppend.push({ ...this.open, index });
-    this.open = { bytes: 0, keyBytes: 0 };
-  }
-
-  written(index: Index): void {
-    const left = this.byAppend.findIndex((each) => each.index > index);
-    for (const { bytes, keyBytes } of this.byAppend.splice(0, left < 0 ? Infinity : left)) {
-      this.bytes -= bytes;
-      this.keyBytes -= keyBytes;
-    }
-  }
-}
-
 /** The smallest budget of this member and of those that have reported one. */
 export function budgetOf({ config, reports }: Member): Budget {
-  let bytes = config.stateBytesMax;
+  let bytes = config.stateBytesMax || Infinity;
   for (const { report } of reports.peers.values()) bytes = Math.min(bytes, report.stateBytesMax || Infinity);
   return { bytes, keyBytes: Math.floor(bytes * KEY_PARTS.keys) };
 }

@@ -33,7 +33,7 @@ export interface ReplicaConfig {
   readonly pendingProposalsMax: number;
   /** Bytes of commands that may wait for commit at the leader. */
   readonly uncommittedBytesMax: number;
-  /** How large the state may grow, as far as this member is concerned. */
+  /** How large the state may grow, as far as this member is concerned. Zero: it sets no bound. */
   readonly stateBytesMax: number;
   readonly appendBytesMax: number;
   readonly inflightMessagesMax: number;
@@ -60,7 +60,7 @@ export const replicaDefaults: Omit<
   proposeTimeoutMs: 10_000,
   pendingProposalsMax: 16_384,
   uncommittedBytesMax: 64 * 1024 * 1024,
-  stateBytesMax: Infinity,
+  stateBytesMax: 0,
   appendBytesMax: 1024 * 1024,
   inflightMessagesMax: 256,
   inflightBytesMax: 8 * 1024 * 1024,

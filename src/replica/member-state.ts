@@ -1,5 +1,5 @@
 /** What a member remembers for each of its jobs. The functions that work on it are in the file of that job. */
-import { Reservations } from "./budget.js";
+import { Reservations } from "./reservations.js";
 import type { Index, Message, PersistBatch, RaftId, Role, SnapshotMeta, Term } from "../raft/index.js";
 import type { Timer } from "../runtime/api.js";
 import type { SnapshotSink, SnapshotSource } from "../transport/api.js";

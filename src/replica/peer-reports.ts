@@ -145,7 +145,7 @@ export function ownReport(member: Member): v1.IPeerReport {
     applied: member.position.index,
     stalls: hasStalled(member),
     diskLow: member.deps.diskLow(),
-    stateBytesMax: Number.isFinite(member.config.stateBytesMax) ? member.config.stateBytesMax : 0,
+    stateBytesMax: member.config.stateBytesMax,
     moved: member.reports.movedInTerm !== 0,
     diskMs: Math.round(Math.max(member.fitness.disk.ms, hungMs(member))),
   };

@@ -14,7 +14,8 @@ import type {
 } from "./api.js";
 import type { ReplicaConfig, ReplicaDeps } from "./deps.js";
 import { losses } from "./forgotten.js";
-import { type Budget, budgetOf } from "./budget.js";
+import { budgetOf } from "./budget.js";
+import type { Budget } from "./reservations.js";
 import { conditionsOf, failAll, healthOf } from "./health.js";
 import { peerEvents } from "./inbox.js";
 import { changeMembers, handOver, transferLeadership } from "./leadership.js";

@@ -23,8 +23,10 @@ function leaderless(more: Partial<NodeView>): NodeView {
       users: () => [],
       failovers: () => [],
       sessionCountOf: () => 0,
+      usage: () => ({ bytes: 0, keyBytes: 0 }),
     },
     clusterTimeMs: () => 0,
+    budget: () => ({ bytes: 2, keyBytes: 1 }),
   };
   return {
     config: {

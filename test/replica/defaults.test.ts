@@ -8,6 +8,6 @@ describe("replica: settings", () => {
     const ofNode = { ...options, compactKeepEntries: logEntriesKept, proposeTimeoutMs: proposalTimeoutMs };
     const shared = Object.fromEntries(Object.entries(ofNode).filter(([name]) => name in replicaDefaults));
     assert.deepEqual({ ...replicaDefaults, ...shared }, replicaDefaults);
-    assert.equal(Object.keys(shared).length, 9);
+    assert.equal(Object.keys(shared).length, 10);
   });
 });

@@ -1,3 +1,4 @@
+import { certificateOf, groupOf } from "../../wire/server-record.js";
 import type { v1 } from "../../wire/index.js";
 import { hashNumber, hashText } from "../hash.js";
 import { rendezvous } from "../rules/rendezvous.js";
@@ -23,15 +24,7 @@ export function sessionCandidates({ nodes }: Store, except: string): Candidate[]
   return (open.length > 0 ? open : up).map(candidate);
 }
 
-/** The label that says which file servers are of one kind. The state under a key means something only to its like. */
-export function groupOf({ labels }: v1.INodeRecord): string {
-  return labels?.["group"] ?? "";
-}
-
-/** A server whose record names no certificate has registered under its certificate's name, or without TLS. */
-export function certificateOf({ certificate, name }: v1.INodeRecord): string {
-  return certificate || (name ?? "");
-}
+export { certificateOf, groupOf };
 
 /** Whether a node could serve the keys of `owner`. */
 export function isPeerOf(node: v1.INodeRecord, owner: v1.INodeRecord): boolean {
