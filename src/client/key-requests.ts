@@ -50,6 +50,10 @@ export interface KeyCall extends RequestName {
   readonly timeoutMs: number;
   readonly ttlMs: number;
   readonly atMs: number;
+  /** The key stands for this request alone, which may come to any server. */
+  readonly isSingle: boolean;
+  /** Set by `run` once it has met or committed an intent, which an error may leave without an outcome. */
+  hasIntent: boolean;
 }
 
 /** A key of this server without an unfinished effect, as it was after its latest request. */
@@ -78,7 +82,7 @@ export class KeyRequests {
    * is made before the cluster is asked: it is committed only if the key is new, or still at the epoch that this server knows.
    */
   async run(call: KeyCall): Promise<StoredOutcome> {
-    const { key, request, timeoutMs, ttlMs, atMs } = call;
+    const { key, request, ttlMs, atMs } = call;
     const known = this.#known.get(key);
     this.forget(key);
     const looksNew = known
@@ -89,7 +93,8 @@ export class KeyRequests {
     const quick = known && early && (await this.#beginAndPerform(call, known, early));
     if (quick) return quick;
     for (let intent = known ? null : early; ; intent = null) {
-      const grant = await this.commands.open({ key, timeoutMs, ttlMs, intent }, atMs);
+      const grant = await this.#open(call, intent);
+      if (grant === null) continue;
       if (grant.error) {
         const stored = decode(key, grant.key?.state);
         if (request <= stored.request) return stored;
@@ -97,6 +102,7 @@ export class KeyRequests {
       }
       const owned = { key, epoch: grant.key?.epoch ?? 0 };
       if (intent && grant.begunEffectId) return this.#perform(call, owned, grant.begunEffectId, intent);
+      call.hasIntent ||= Boolean(grant.effects?.length);
       const last = await this.#settle(owned, grant, atMs, call);
       if (request <= last.request) return this.#remember(call, owned, last);
       const done = await this.#beginAndPerform(call, owned, await this.#describe(call));
@@ -104,14 +110,38 @@ export class KeyRequests {
     }
   }
 
+  /**
+   * A single request whose attempt has left nothing would stay with a server to which its client may never come again. So its key
+   * is recalled. Null: the key has moved or gone meanwhile.
+   */
+  async #open(
+    { key, timeoutMs, ttlMs, isSingle, atMs }: KeyCall,
+    intent: Uint8Array | null,
+  ): Promise<v1.ICommandResult | null> {
+    const grant = await this.commands.open({ key, timeoutMs, ttlMs, intent }, atMs);
+    if (!grant.error || !isSingle || grant.key?.state?.length || grant.effects?.length) return grant;
+    return this.commands
+      .open({ key, ttlMs, expectEpoch: grant.key?.epoch ?? 0 }, atMs)
+      .catch((error: unknown) => {
+        if (hasCode(error, ErrorCode.STALE_EPOCH) || hasCode(error, ErrorCode.UNKNOWN_KEY)) return null;
+        throw error;
+      });
+  }
+
   /** Settles the unfinished effects of a key, if it is this server's. */
   async recover(key: string, atMs: number): Promise<void> {
-    const [record] = (await this.commands.read(key, atMs)).keys ?? [];
+    const { keys } = await this.commands.read(key, atMs).catch((error: unknown): v1.IStateAnswer => {
+      // The key has gone, and another group has taken its name.
+      if (hasCode(error, ErrorCode.PERMISSION_DENIED)) return {};
+      throw error;
+    });
+    const [record] = keys ?? [];
     if (!record || !this.commands.isMine(record)) return;
     const epoch = record.epoch ?? 0;
     // The epoch keeps the claim from making a key again that has gone meanwhile.
     const grant = await this.commands.open({ key, expectEpoch: epoch }, atMs);
-    if (grant.effects?.length) this.forget(key);
+    if (!grant.effects?.length) return;
+    this.forget(key);
     await this.#settle({ key, epoch }, grant, atMs);
   }
 
@@ -148,6 +178,7 @@ export class KeyRequests {
     effectId: number,
     description: Uint8Array,
   ): Promise<StoredOutcome> {
+    call.hasIntent = true;
     // The effect gets what `resolve` would get.
     const { intent } = decode(owned.key, description);
     await this.#awaitLease(call.atMs);

@@ -136,7 +136,16 @@ export class ResumeKeys {
     const options: OnceOptions = { ...steps, ...more };
     const { deadlineMs = this.#settings.deadlineMs } = options;
     const fingerprint = digestOf(options.fingerprint);
-    const call = { key, request, fingerprint, steps, ...lifetimeOf(options), atMs: this.#deadline(options) };
+    const call = {
+      key,
+      request,
+      fingerprint,
+      steps,
+      ...lifetimeOf(options),
+      atMs: this.#deadline(options),
+      isSingle: !isNumbered,
+      hasIntent: false,
+    };
     const running = this.#inTurn(key, () => this.#run(call));
     const outcome = await within(
       this.#runtime.scheduler,
@@ -153,7 +162,7 @@ export class ResumeKeys {
     try {
       return await (this.#requests as KeyRequests).run(call);
     } catch (cause) {
-      if (!hasCode(cause, ErrorCode.NOT_OWNER)) this.#recoveries.later(call.key);
+      if (call.hasIntent || hasCode(cause, ErrorCode.OUTCOME_UNKNOWN)) this.#recoveries.later(call.key);
       if (this.#state !== "closed" || !hasCode(cause, ErrorCode.CANCELLED)) throw cause;
       throw new HoldfastError(ErrorCode.OUTCOME_UNKNOWN, "the connection was closed during the request", {
         cause,

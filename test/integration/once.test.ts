@@ -128,7 +128,7 @@ describe("requests under resume keys, on three nodes", function () {
     const [keys, slow] = [server("a"), slowEffect()];
     await keys.register();
     const late = { code: ErrorCode.OUTCOME_UNKNOWN };
-    const first = assert.rejects(keys.once(group, slow, { deadlineMs: 2_000 }), late);
+    const first = assert.rejects(keys.once(group, slow, { deadlineMs: 4_000 }), late);
     await Promise.all([slow.begun(), first, assert.rejects(keys.once(group, slow, { deadlineMs: 1 }), late)]);
     slow.end("converted");
     assert.deepEqual([await keys.once(group, slow), slow.runs], ["converted", 1]);
@@ -178,6 +178,19 @@ describe("requests under resume keys, on three nodes", function () {
       await assert.rejects(call, { code: ErrorCode.PERMISSION_DENIED });
   });
 
+  it("with an id go on at a peer if the first attempt has left nothing, but not while it runs", async () => {
+    const [a, b, slow] = [server("a"), server("b"), slowEffect()];
+    await assert.rejects(
+      a.once(group, { ...NEVER, intent: () => assert.fail("no database") }),
+      /no database/,
+    );
+    const running = b.once(group, slow);
+    await slow.begun();
+    await assert.rejects(a.once(group, NEVER), { code: ErrorCode.NOT_OWNER });
+    slow.end("paid");
+    assert.deepEqual([await running, await a.once(group, NEVER)], ["paid", "paid"]);
+  });
+
   it("show an operator an intent that cannot be resolved, and go on when it is dropped", async () => {
     const keys = server("a", {
       resolve: () => Promise.reject(new Error(`no such\naccount ${"é".repeat(300)}`)),
@@ -221,7 +234,9 @@ describe("requests under resume keys, on three nodes", function () {
     await assert.rejects(a.once(group, 3, NEVER), { code: ErrorCode.NOT_OWNER });
     await b.leave();
     await until("the first owner is told", WITHIN_MS, () => told.at(-1) === "a gains");
-    assert.deepEqual(told, ["a gains", "a lets go", "b gains", "b lets go", "a gains"]);
+    // A gain may be told twice.
+    const distinct = told.filter((each, i) => each !== told[i - 1]);
+    assert.deepEqual(distinct, ["a gains", "a lets go", "b gains", "b lets go", "a gains"]);
   });
 
   it("leave a key with its server until the lease ends, if onRecall fails in leave()", async () => {

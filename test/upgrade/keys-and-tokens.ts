@@ -65,7 +65,16 @@ export async function assertResolves(state: StateView): Promise<void> {
   } as unknown as KeyCommands;
   const lease = { held: () => undefined, leftMs: () => CALL_MS } as unknown as KeyLease;
   const requests = new KeyRequests(commands, lease, (intent) => ({ resolved: intent }));
-  const call = { key: UNFINISHED, request: 1, steps: AGAIN, timeoutMs: 0, ttlMs: 0, atMs: Infinity };
+  const call = {
+    key: UNFINISHED,
+    request: 1,
+    steps: AGAIN,
+    timeoutMs: 0,
+    ttlMs: 0,
+    atMs: Infinity,
+    isSingle: false,
+    hasIntent: false,
+  };
   assert.deepEqual((await requests.run(call)).response, { resolved: INTENT });
 }
 
