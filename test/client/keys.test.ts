@@ -13,10 +13,12 @@ const members = (addresses: readonly string[]): v1.IMemberRecord[] =>
 
 /** The part of a coordinator that promises leases. */
 class Promises {
+  knowsServer = true;
+
   accept(stream: ServerStream<v1.IHeartbeatResponse>) {
     return {
       onMessage: (request: v1.IHeartbeatRequest) =>
-        stream.send({ sequence: request.sequence ?? 0, granted: true, coordinators: 3 }),
+        stream.send({ sequence: request.sequence ?? 0, granted: this.knowsServer, coordinators: 3 }),
       onClosed() {},
     };
   }
@@ -288,6 +290,29 @@ describe(`client: resume keys (SEED=${SEED})`, () => {
       (error: HoldfastError) => error.code === ErrorCode.LEASE_LOST && /declared down/.test(error.message),
     );
     assert.ok(world.runtime.clock.monotonicMs() - began < 1_000);
+  });
+
+  it("tells a server that wakes up after the cluster has forgotten it", async () => {
+    const world = new World();
+    const network = new FakeNetwork(world);
+    const coordinator = Object.assign(new KeyCoordinator(), { level: 14 });
+    const promises = new Promises();
+    const nodes = ["n1:1", "n2:1", "n3:1"];
+    for (const address of nodes) network.add(address, NOBODY, coordinator).heartbeats = promises;
+    const lost: ErrorCode[] = [];
+    const server = {
+      server: "files-1",
+      incarnation: 3,
+      onLeaseLost: ({ code }: HoldfastError) => lost.push(code),
+    };
+    const keys = new ResumeKeys(network, world.runtime, resolveOptions({ nodes }), server);
+    await world.settle(keys.register());
+    await world.pass(5_000);
+    assert.equal(lost.length, 0);
+    promises.knowsServer = false;
+    await world.until(() => lost.length > 0, 5_000);
+    assert.deepEqual(lost, [ErrorCode.LEASE_LOST]);
+    keys.close();
   });
 
   it("waits for a leader, and says unknown when the deadline comes first", async () => {
