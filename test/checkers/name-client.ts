@@ -106,13 +106,7 @@ export class NameClient {
     mkdir: () => this.mkdir(),
     remove: () => this.remove("file"),
     rmdir: () => this.remove(this.posix || this.prng.chance(0.5) ? "directory" : "tree"),
-    rename: () => {
-      const [path, to] = this.twoPaths();
-      const replace = this.prng.chance(0.7);
-      return this.record({ op: "rename", path, to, replace, posix: this.posix }, () =>
-        this.session.rename(nameOf(path), nameOf(to), { replace }),
-      );
-    },
+    rename: () => this.rename(...this.twoPaths(), this.prng.chance(0.7)),
     put: () => this.put(),
     stat: () => this.stat(),
     other: () =>
@@ -123,6 +117,16 @@ export class NameClient {
     append: () => this.withAnyKind((file) => this.changeContent(file)),
     lock: () => this.withAnyKind((file) => this.lock(file)),
     link: () => this.newName(),
+  };
+
+  /** Steps that meet each other, or a fault, too seldom among all the others. */
+  readonly focused: Record<"claim" | "plainAppend", () => Promise<unknown>> = {
+    claim: () =>
+      this.prng.chance(0.35) ? this.put("a") : this.rename("a", this.prng.pick(["b", "c"]), true),
+    plainAppend: () =>
+      this.posix
+        ? this.put("a")
+        : this.withFile("a", (file) => this.changeContent(file), "open", { kind: "plain" }),
   };
 
   step(): Promise<unknown> {
@@ -198,8 +202,14 @@ export class NameClient {
     ])();
   }
 
-  private put(): Promise<boolean> {
-    const [path, id] = [this.prng.pick(PATHS), this.history.newId()];
+  private rename(path: string, to: string, replace: boolean): Promise<boolean> {
+    return this.record({ op: "rename", path, to, replace, posix: this.posix }, () =>
+      this.session.rename(nameOf(path), nameOf(to), { replace }),
+    );
+  }
+
+  private put(path = this.prng.pick(PATHS)): Promise<boolean> {
+    const id = this.history.newId();
     // Content that fills a chunk is staged.
     const options = this.prng.chance(0.5) ? { chunkBytes: id.length } : {};
     return this.record({ op: "put", path, id, data: id }, async () => {

@@ -19,12 +19,14 @@ const REBOOT_RATE = 0.12;
 export class Names {
   readonly history: NameHistory;
   private clients = 0;
+  private readonly focus: keyof NameClient["focused"] | null;
 
   constructor(
     private readonly world: LeanWorld,
     private readonly prng: Prng,
   ) {
     this.history = new NameHistory(() => world.sim.nowUs, true);
+    this.focus = world.sim.seeds.stream("focus").pick([null, null, null, "claim", "plainAppend"] as const);
   }
 
   /** Resolves with the step of a new client. */
@@ -53,6 +55,7 @@ export class Names {
     const client = new NameClient(number, await connect(), posix, this.history, prng);
     if (number === 1) await client.session.mkdir(`demo:/${NAMES_DIRECTORY}`);
     return async () => {
+      if (this.focus !== null && prng.chance(0.8)) return void (await client.focused[this.focus]());
       if (!prng.chance(REBOOT_RATE))
         return void (await (prng.chance(0.1) ? client.writeOwnFile() : client.step()));
       stopWatching();
