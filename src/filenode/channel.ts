@@ -222,7 +222,7 @@ export class Channel implements SessionChannel {
     if (this.owned?.gone) throw hasLeft(this.owned);
     if (this.owned?.silence && !this.owned.channels.has(this)) this.attached({});
     if (this.owned === null) checkTakesSessions(this.core);
-    else this.core.admit(this.owned);
+    else this.core.assertOwner(this.owned);
     return { done: {} };
   }
 
@@ -374,7 +374,7 @@ export class Channel implements SessionChannel {
       hasEndedSession: false,
       deadlineMs: deadline === 0 ? undefined : this.core.options.runtime.clock.monotonicMs() + deadline,
       parkedId: 0,
-      wasApart: false,
+      hasWaited: false,
       cancelled: false,
       callerGone: false,
       counted: [],

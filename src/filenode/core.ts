@@ -283,7 +283,7 @@ export class NodeCore {
   }
 
   /** Throws unless this node may serve now and still owns the session: before a call, and again before its response (guarantees.md). */
-  admit(session: OwnedSession | null): void {
+  assertOwner(session: OwnedSession | null): void {
     if (this.givenUp || this.options.lease.leftMs() <= 0)
       throw new HoldfastError(ErrorCode.LEASE_LOST, `${this.node} does not hold its node lease now`, {
         next: "go to another node",

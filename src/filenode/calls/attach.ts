@@ -122,7 +122,7 @@ const ASK_AGAIN_MS = 200;
 /** Throws unless this node could take a session now: what a ping before attach asks. */
 export function checkTakesSessions(core: NodeCore): void {
   if (core.stopping) throw new HoldfastError(ErrorCode.STOPPING, `${core.node} is stopping`);
-  core.admit(null);
+  core.assertOwner(null);
 }
 
 /**
@@ -145,7 +145,7 @@ export async function bindChannel(
   // Complete, with its token: it was the response to the client that is connected here.
   if (!isClientOf(session.record, peer, context))
     throw new HoldfastError(ErrorCode.ACCESS_DENIED, `session ${id} belongs to another principal or client`);
-  core.admit(session);
+  core.assertOwner(session);
   if (session.channels.size >= core.limits.channelsPerSessionMax)
     throw new HoldfastError(
       ErrorCode.LIMIT_EXCEEDED,

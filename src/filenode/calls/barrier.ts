@@ -79,15 +79,15 @@ export async function untilBarrierLifted(
  * again.
  */
 export function stillWanted(core: NodeCore, call: Call, handle: OpenHandle): void {
-  core.admit(call.session);
+  core.assertOwner(call.session);
   rejectWhileFrozen(core, call.session);
-  if (call.wasApart) rejectWhileEnding(call.session);
+  if (call.hasWaited) rejectWhileEnding(call.session);
   if (!call.session.channels.has(call.channel))
     throw new HoldfastError(
       ErrorCode.CANCELLED,
       `${handle.path}: the connection by which the write came is gone`,
     );
-  if (handle.closed || (call.wasApart && handle.closing > 0))
+  if (handle.closed || (call.hasWaited && handle.closing > 0))
     throw new HoldfastError(
       ErrorCode.FILE_CLOSED,
       `${handle.path}: the handle was closed while the write waited`,

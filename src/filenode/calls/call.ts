@@ -51,7 +51,7 @@ export interface Call extends Caller {
   /** Of the parked command that this call waits for; zero: it does not wait. */
   parkedId: number;
   /** It has not counted as in flight for a while: a close that came meanwhile does not wait for it. */
-  wasApart: boolean;
+  hasWaited: boolean;
   /** The client has cancelled it. */
   cancelled: boolean;
   /** It was not cancelled, but its client no longer waits for it. */
@@ -141,8 +141,8 @@ export function findByPersistentId(
  * A waiting call does not count as in flight, or a drain that it waits for would deadlock. Afterwards it has
  * to check that it may continue (`stillWanted`).
  */
-export async function apart<T>(call: Call, wait: () => Promise<T>): Promise<T> {
-  call.wasApart = true;
+export async function whileNotInFlight<T>(call: Call, wait: () => Promise<T>): Promise<T> {
+  call.hasWaited = true;
   call.onWait?.();
   // The wait may be long, and a program that bypasses Holdfast may move them meanwhile.
   closeDirectories(call);
@@ -190,7 +190,7 @@ export async function executeToEnd(
     if (call.session.gone) core.pending.sessionLeft(call.session.id);
     call.onParked?.();
     if (call.cancelled) await cancelParked(core, call, call.callerGone);
-    const done = await apart(call, () => end);
+    const done = await whileNotInFlight(call, () => end);
     call.parkedId = 0;
     if (done === null) continue;
     noteResult(call, command, done);
@@ -315,10 +315,10 @@ export async function onHandle<T>(
   modifying = HANDLE_CALLS[name].is === "change",
 ): Promise<T> {
   const row: HandleRow = HANDLE_CALLS[name];
-  core.admit(call.session);
+  core.assertOwner(call.session);
   needAccess(handle, name);
   if (modifying && isInSnapshot(handle.path)) throw writeProtected(handle.path);
-  if (row.is === "change" && !KEEP_ATTRIBUTES.has(name)) handle.told = null;
+  if (row.is === "change" && !KEEP_ATTRIBUTES.has(name)) handle.cachedStat = null;
   // From here on a close of the handle waits for it.
   handle.running.begin();
   call.counted.push(handle.running);

@@ -14,7 +14,7 @@ import { deniedBelow, eachEntry, isSubtree } from "./walk.js";
 
 /** Throws what the calls would. It changes nothing, and knows nothing of open handles. */
 export async function checkCall(core: NodeCore, caller: Caller, check: Check): Promise<void> {
-  core.admit(caller.session);
+  core.assertOwner(caller.session);
   const { creates, replaces = false } = check;
   const use = creates === undefined && (check.access & ~VISIBLE) === 0 ? "read" : "write";
   try {

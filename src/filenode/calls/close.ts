@@ -97,7 +97,7 @@ export async function syncForClose(core: NodeCore, handle: OpenHandle): Promise<
   try {
     await flush(core, handle);
   } catch (error) {
-    core.admit(handle.session);
+    core.assertOwner(handle.session);
     unsynced.mayBeLost(error);
   } finally {
     running.end();
@@ -158,7 +158,7 @@ async function closeOnce(
   const mode = handle && !request.ifOpenSequence ? modeOf(core, "close", handle) : "await";
   if (handle && mode !== "await") {
     // If it is rejected, the request is retried and has to find the handle.
-    core.admit(call.session);
+    core.assertOwner(call.session);
     dropHandle(core, handle);
     if (mode === "local") closeLocally(core, handle);
     else deferClose(core, handle, closeHandle);

@@ -5,7 +5,7 @@ import { closeDirectories } from "../resolve.js";
 import { dropSession } from "../sessions/load-session.js";
 import { rejectWhileFrozen } from "../sessions/release.js";
 import { callForAttributes } from "./attribute-handle.js";
-import { apart, type Call, rejectWhileEnding, type Reply } from "./call.js";
+import { whileNotInFlight, type Call, rejectWhileEnding, type Reply } from "./call.js";
 import { checkTime, setInfoCall, statCall } from "./info.js";
 import { spaceCall } from "./space.js";
 import { fetchCall } from "./fetch.js";
@@ -116,7 +116,7 @@ async function closeSessionCall(core: NodeCore, call: Call): Promise<Reply> {
   let failure: HoldfastError | null | undefined;
   try {
     // I/O in flight would land after other clients have the files.
-    await apart(call, () => session.running.drained());
+    await whileNotInFlight(call, () => session.running.drained());
     const written = [...session.handles.values()].filter(
       ({ unsynced }) => unsynced.exist || unsynced.failure,
     );

@@ -64,11 +64,11 @@ export function effectCall(
   call: Call,
   prepare: (seenRevision: number) => Promise<EffectRequest>,
 ): Promise<Reply> {
-  return untilNotOvertaken(core, call, async () => effectOnce(core, call, await prepare(core.revision)));
+  return untilObservationHolds(core, call, async () => effectOnce(core, call, await prepare(core.revision)));
 }
 
 /** Inspects the share and proposes the intent, and retries while a concurrent call wins the race. */
-export async function untilNotOvertaken(
+export async function untilObservationHolds(
   core: NodeCore,
   call: Call,
   once: () => Promise<Reply>,
@@ -77,7 +77,7 @@ export async function untilNotOvertaken(
     try {
       return await once();
     } catch (error) {
-      if (!overtaken(error) || tries >= core.limits.observationTriesMax) throw error;
+      if (!isStaleObservation(error) || tries >= core.limits.observationTriesMax) throw error;
       // Its outcome is committed: the next attempt finds its own result, and only the state can tell that.
       if (error.code === ErrorCode.NO_CHANGE) call.replay = true;
     }
@@ -88,7 +88,7 @@ export async function untilNotOvertaken(
  * True if the state rejected an observation made stale by a namespace change, or an outcome that another node
  * committed first. In both cases a retry of the call gets the current result.
  */
-export function overtaken(error: unknown): error is HoldfastError {
+export function isStaleObservation(error: unknown): error is HoldfastError {
   return (
     error instanceof HoldfastError &&
     (error.code === ErrorCode.NOT_READY || error.code === ErrorCode.NO_CHANGE)
@@ -102,7 +102,7 @@ export async function effectOnce(core: NodeCore, call: Call, requested: EffectRe
   if (handle && mode === "local") {
     await changeLocally(core, handle, () =>
       performEffect(
-        gatedVfs(core, handle.share, handle.vfs, () => core.admit(call.session)),
+        gatedVfs(core, handle.share, handle.vfs, () => core.assertOwner(call.session)),
         effectRecord(call, requested),
       ),
     );

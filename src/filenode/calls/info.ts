@@ -18,14 +18,13 @@ import {
   commandOf,
   handleOf,
   needFeature,
-  needPosix,
   onHandle,
   overrule,
   position,
   type Reply,
   executeToEnd,
 } from "./call.js";
-import { effectCall, effectOnce, untilNotOvertaken, throughHandle } from "./effect.js";
+import { effectCall, effectOnce, untilObservationHolds, throughHandle } from "./effect.js";
 import { statOfHandle } from "./open-reply.js";
 import { needAccess } from "./handle-access.js";
 import { allocate, setSparse } from "./sparse.js";
@@ -70,7 +69,7 @@ export async function statCall(core: NodeCore, call: Call, request: v1.IStatRequ
     return onHandle(core, call, handle, parts & ~Part.SACL ? "readAcl" : "stat", query, !!request.modifying);
   }
   if (!call.session.record.posix) return statByPath(core, call, request);
-  return untilNotOvertaken(core, call, () => statByPath(core, call, request));
+  return untilObservationHolds(core, call, () => statByPath(core, call, request));
 }
 
 async function statByPath(core: NodeCore, call: Call, request: v1.IStatRequest): Promise<Reply> {
@@ -316,14 +315,13 @@ async function setAttributes(
 /** No handle stands for the call, so the file cannot get another name, or stay delete pending, between its steps. */
 function setAttributesByPath(core: NodeCore, call: Call, request: v1.ISetInfoRequest): Promise<Reply> {
   needFeature(core, "attributesByPath", "changes of attributes by path");
-  needPosix(call.session, "set_info by path", false);
   const wanted = {
     use: "write",
     access: access.writeAttributes,
     allowsRoot: true,
     allowsStream: true,
   } as const;
-  return untilNotOvertaken(core, call, async () => {
+  return untilObservationHolds(core, call, async () => {
     const seenRevision = core.revision;
     const file = await resolve(core, call, request, wanted);
     const { share, vfs, path } = file;

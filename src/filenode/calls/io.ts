@@ -39,12 +39,12 @@ export function readCall(core: NodeCore, call: Call, request: v1.IReadRequest): 
 }
 
 /** Saves most reads of a large file a stat. If it is wrong, the client learns of the end from its next read. */
-function goesOnAfter(core: NodeCore, { told, record }: OpenHandle, offset: number): boolean {
+function goesOnAfter(core: NodeCore, { cachedStat, record }: OpenHandle, offset: number): boolean {
   return (
-    told !== null &&
-    told.stat.size > offset &&
+    cachedStat !== null &&
+    cachedStat.stat.size > offset &&
     !mayWrite(record) &&
-    core.options.isUntouched(record, told.revision)
+    core.options.isUntouched(record, cachedStat.revision)
   );
 }
 
@@ -133,7 +133,7 @@ export async function asWrite(
   // Its client has moved on and replayed it: it would overwrite later writes.
   stillWanted(core, call, handle);
   // A downgrade does not wait for a write that is parked.
-  if (call.wasApart && handle.record.openSequence) needAccess(handle, "append");
+  if (call.hasWaited && handle.record.openSequence) needAccess(handle, "append");
   const used = firstUse(core, handle);
   used.catch(() => undefined);
   await withoutConflict(handle, offset, length, true, async () => {
@@ -269,7 +269,7 @@ export function flushCall(core: NodeCore, call: Call, request: v1.IFlushRequest)
 export async function flush(core: NodeCore, handle: OpenHandle): Promise<void> {
   const file = await descriptor(core, handle);
   await core.writeGateOf(handle.share).run(
-    () => core.admit(handle.session),
+    () => core.assertOwner(handle.session),
     () => file.sync().catch((error: unknown) => failWriters(handle.openFile, error)),
   );
   if (handle.unsynced.failure !== null) throw handle.unsynced.failure;

@@ -14,7 +14,7 @@ import { resolve } from "../resolve.js";
 import { isElsewhere } from "../files/expected.js";
 import { entryInfo } from "../files/handles.js";
 import { type Call, handleOf, onHandle, type Reply } from "./call.js";
-import { untilNotOvertaken } from "./effect.js";
+import { untilObservationHolds } from "./effect.js";
 import { changedMeanwhile, missing } from "./info.js";
 import { fileOfStream, isRoot, streamsDirectory } from "../../wire/paths.js";
 import { atPath, isFileOf } from "../files/locate.js";
@@ -40,7 +40,7 @@ export async function listCall(core: NodeCore, call: Call, request: v1.IListRequ
     );
   }
   if (!call.session.record.posix) return listByPath(core, call, request);
-  return untilNotOvertaken(core, call, () => listByPath(core, call, request));
+  return untilObservationHolds(core, call, () => listByPath(core, call, request));
 }
 
 async function listByPath(core: NodeCore, call: Call, request: v1.IListRequest): Promise<Reply> {

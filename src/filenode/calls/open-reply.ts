@@ -56,10 +56,10 @@ const CONTENT = access.readData | access.writeData | access.appendData;
 const DATA = CONTENT | access.delete;
 
 /** The stat of an open that was a moment ago, unless this node knows of a change by another handle. It may be behind. */
-export function recentStat(core: NodeCore, { told, record }: OpenHandle): Seen | null {
-  const ageMs = core.options.runtime.clock.monotonicMs() - (told?.atMs ?? 0);
-  if (told === null || ageMs > core.limits.openStatKeptMs) return null;
-  return core.options.isUntouched(record, told.revision) ? told : null;
+export function recentStat(core: NodeCore, { cachedStat, record }: OpenHandle): Seen | null {
+  const ageMs = core.options.runtime.clock.monotonicMs() - (cachedStat?.atMs ?? 0);
+  if (cachedStat === null || ageMs > core.limits.openStatKeptMs) return null;
+  return core.options.isUntouched(record, cachedStat.revision) ? cachedStat : null;
 }
 
 /**

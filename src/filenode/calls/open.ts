@@ -26,7 +26,7 @@ import { blockAllWrites, withWriteBarrier } from "./barrier.js";
 import { type Call, needFeature, needPosix, overrule, type Reply, executeToEnd } from "./call.js";
 import { keepForClaims } from "./claim.js";
 import { closeCall } from "./close.js";
-import { overtaken } from "./effect.js";
+import { isStaleObservation } from "./effect.js";
 import { openReply, statAgain, statGranted } from "./open-reply.js";
 import { accessBeyondAcl, checkDisposition, openCommand, replacesContent, wantedBy } from "./open-request.js";
 import { closeOrphans, inWayOfOpen } from "./orphans.js";
@@ -93,7 +93,7 @@ export async function openCall(core: NodeCore, call: Call, asked: v1.IOpenReques
         });
       return await grant(core, { call, file, command, request, revision });
     } catch (error) {
-      if (!overtaken(error) || tries >= core.limits.observationTriesMax) throw error;
+      if (!isStaleObservation(error) || tries >= core.limits.observationTriesMax) throw error;
     }
   }
 }
@@ -178,7 +178,7 @@ async function complete(core: NodeCore, attempt: Attempt, result: v1.ICommandRes
   // A write that began here before the grant breaks no lease. A lease with W has no other writer beside it.
   if (open.lease?.state && !(open.lease.state & LeaseBit.write))
     await core.files.find(file.share, record.fileId ?? "")?.presentWritesEnded();
-  const seen = call.wasApart || record.createAction !== v1.CreateAction.OPENED ? null : file.stat;
+  const seen = call.hasWaited || record.createAction !== v1.CreateAction.OPENED ? null : file.stat;
   // Only a grant in the log shows that this node has heard of all that came before it. An older handle may have written.
   const isNewInLog = !!result.revision && !open.replayed && (record.openSequence ?? 0) <= 1;
   const untouched = isNewInLog && core.options.isUntouched(record, revision);
@@ -189,7 +189,7 @@ async function complete(core: NodeCore, attempt: Attempt, result: v1.ICommandRes
     stat = await allocateNew(core, handle, stat, request.allocation);
   // The library's replay of a close would get the stored response, which is made before the commit.
   if (handle && stat && !stat.link && request.unrecorded)
-    handle.told = { stat, revision, atMs: core.options.runtime.clock.monotonicMs() };
+    handle.cachedStat = { stat, revision, atMs: core.options.runtime.clock.monotonicMs() };
   if (handle && open.nfsDelegation) await keepForClaims(core, handle, request.nfsDelegationId);
   const reply = openReply(record, open, stat);
   reply.mode = (request.mode ?? 0) & OpenMode.all;

@@ -8,7 +8,7 @@ import type { VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
 import { type InWay, Orphans } from "../sessions/orphans.js";
 import type { OpenHandle, OwnedSession } from "../sessions/sessions.js";
-import { apart, type Call } from "./call.js";
+import { whileNotInFlight, type Call } from "./call.js";
 
 /** How often a waiting call checks whether the handles that block it have been reclaimed. */
 const POLL_MS = 50;
@@ -52,8 +52,8 @@ export async function closeOrphans(core: NodeCore, call: Call, inWay: InWay): Pr
   const { orphans } = session;
   if (orphans === null || orphans.those(inWay).length === 0) return false;
   while (orphans.isReclaiming && orphans.those(inWay).length > 0) {
-    await apart(call, () => sleep(core.options.runtime.scheduler, POLL_MS));
-    core.admit(session);
+    await whileNotInFlight(call, () => sleep(core.options.runtime.scheduler, POLL_MS));
+    core.assertOwner(session);
     if (call.cancelled || !session.channels.has(call.channel))
       throw new HoldfastError(ErrorCode.CANCELLED, "cancelled while the client reclaims its handles");
   }

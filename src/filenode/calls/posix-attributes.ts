@@ -12,7 +12,7 @@ import { resolve } from "../resolve.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { blockAllWrites, withWriteBarrier } from "./barrier.js";
 import { type Call, handleOf, needPosix, onHandle, position, type Reply } from "./call.js";
-import { effectOnce, type EffectRequest, untilNotOvertaken } from "./effect.js";
+import { effectOnce, type EffectRequest, untilObservationHolds } from "./effect.js";
 import { checkTime, missing } from "./info.js";
 import { encodedChange, hasNoContent, labelsIn } from "./posix-change.js";
 import { isReadOnlyFor } from "./modes.js";
@@ -105,7 +105,7 @@ function apply(
   size: number | null,
   find: () => Promise<Subject>,
 ): Promise<Reply> {
-  return untilNotOvertaken(core, call, async () => {
+  return untilObservationHolds(core, call, async () => {
     const seenRevision = core.revision;
     const found = await find();
     const posixAttributes = encodedChange(core, await allowedChange(core, found, request, size !== null));

@@ -14,7 +14,7 @@ import { removeFromWorkspaces } from "../effects/workspace.js";
 import { dropHandle, takeHandle } from "../files/handles.js";
 import { clientName, clientPath } from "../../vfs/paths.js";
 import { type Call, handleOf, needFeature, onHandle, position, type Reply } from "./call.js";
-import { type EffectRequest, effectOnce, untilNotOvertaken } from "./effect.js";
+import { type EffectRequest, effectOnce, untilObservationHolds } from "./effect.js";
 import { checkTime } from "./info.js";
 import { checkedLength, queued, withoutConflict } from "./io.js";
 import type { OpenHandle } from "../sessions/sessions.js";
@@ -177,7 +177,7 @@ export async function putCall(core: NodeCore, call: Call, request: v1.IPutReques
       });
     });
   };
-  const run = () => queued(core, content?.length ?? 0, () => untilNotOvertaken(core, call, once));
+  const run = () => queued(core, content?.length ?? 0, () => untilObservationHolds(core, call, once));
   const reply = await (handle === undefined ? run() : onHandle(core, call, handle, "put", run));
   if (handle !== undefined && handle.record.fileId !== handle.openFile.fileId) {
     // Another file has the name now, and the handle goes on with that.

@@ -18,7 +18,7 @@ export async function reconnectCall(
   call: Call,
   request: v1.IReconnectRequest,
 ): Promise<Reply> {
-  core.admit(call.session);
+  core.assertOwner(call.session);
   const reclaim = () => reconnect(core, call, request);
   return call.session.orphans?.reclaiming(request.handleId, reclaim) ?? reclaim();
 }
@@ -97,6 +97,6 @@ export async function reconnected(
   if (record.locks?.length) await openFile.settled();
   const lookup = () => statGranted(core, record, vfs);
   const stat = await (hasMoved ? core.afterTakeover(share, lookup) : lookup());
-  core.admit(session);
+  core.assertOwner(session);
   return { open: openReply(record, open, stat) };
 }

@@ -13,23 +13,23 @@ export async function serve(
   call: Call,
   handler: () => Promise<Reply> | Reply,
 ): Promise<Reply> {
-  core.admit(call.session);
+  core.assertOwner(call.session);
   let reply: Reply;
   try {
     reply = await handler();
   } catch (thrown) {
     reply = await decide(core, call, HoldfastError.from(thrown)).catch((error: unknown) => {
       // A node without a lease may have seen what the next owner has done.
-      if (classOf(HoldfastError.from(error).code) === "final") admitResponse(core, call);
+      if (classOf(HoldfastError.from(error).code) === "final") assertMayRespond(core, call);
       throw error;
     });
   }
-  admitResponse(core, call);
+  assertMayRespond(core, call);
   return reply;
 }
 
-function admitResponse(core: NodeCore, call: Call): void {
-  core.admit(call.hasEndedSession ? null : call.session);
+function assertMayRespond(core: NodeCore, call: Call): void {
+  core.assertOwner(call.hasEndedSession ? null : call.session);
 }
 
 /** Throws the handler's error if it stands. Otherwise the call gets what the log has for it. */
@@ -44,7 +44,7 @@ async function decide(core: NodeCore, call: Call, error: HoldfastError): Promise
   if (session.peer?.isFrontEnd && !replay) throw error;
   if (error.code === ErrorCode.FILE_CLOSED) return orDoneBefore(core, call, request, error);
   if (isRetry) throw error;
-  core.admit(session);
+  core.assertOwner(session);
   const staysFree = leavesIdFree(call, error);
   if (!staysFree && (await storeRejection(core, call, request, error))) throw error;
   // Below cluster version 13 the id of a call that was set back cannot be used up.

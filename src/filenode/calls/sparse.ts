@@ -98,7 +98,7 @@ export async function allocate(
 async function reserve(core: NodeCore, handle: OpenHandle, length: number): Promise<void> {
   const file = await descriptor(core, handle);
   await core.writeGateOf(handle.share).run(
-    () => core.admit(handle.session),
+    () => core.assertOwner(handle.session),
     async () => {
       await file.sparse?.reserve?.(length);
       if (handle.writeThrough) await file.sync();

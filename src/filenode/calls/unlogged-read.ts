@@ -32,7 +32,7 @@ const QUIET_ACCESS =
  * conflict with another client, it is an ordinary open.
  */
 export async function openUnlogged(core: NodeCore, call: Call, request: v1.IOpenRequest): Promise<Reply> {
-  core.admit(call.session);
+  core.assertOwner(call.session);
   const { unloggedReads } = call.channel;
   const ordinary = { ...request, inPassing: false };
   if (!isQuiet(request) || unloggedReads.size >= UNLOGGED_MAX) return openCall(core, call, ordinary);
@@ -57,7 +57,7 @@ export async function openUnlogged(core: NodeCore, call: Call, request: v1.IOpen
       if (!call.authSys?.isTrusted) await checkStillReadable(resolved, now);
       const id = core.options.runtime.random.bytes(limits.guidBytes);
       const asked = { ...ordinary, path, ignoreCase: false, disposition: v1.Disposition.OPEN };
-      core.admit(call.session);
+      core.assertOwner(call.session);
       const running = new Running();
       unloggedReads.set(idKey(id), {
         request: asked,
@@ -119,7 +119,7 @@ async function use(
   read: UnloggedHandle,
   request: v1.IFileRequest,
 ): Promise<Reply> {
-  core.admit(call.session);
+  core.assertOwner(call.session);
   read.running.begin();
   try {
     // A copy needs a committed handle of its source: a file that replaces it meanwhile is not mistaken for it.
@@ -155,7 +155,7 @@ async function use(
       return await use(core, call, read, request);
     const endOfFile =
       data.length < length || (!!call.session.record.posix && (await endsAt(read.file, offset + length)));
-    core.admit(call.session);
+    core.assertOwner(call.session);
     return { read: { data, endOfFile } };
   } finally {
     read.running.end();
@@ -181,7 +181,7 @@ async function close(core: NodeCore, call: Call, read: UnloggedHandle): Promise<
   await read.file.close();
   const handle = await read.recorded?.catch(() => undefined);
   if (handle !== undefined) return closeCall(core, { ...call, request: null }, { handle });
-  core.admit(call.session);
+  core.assertOwner(call.session);
   return { close: {} };
 }
 

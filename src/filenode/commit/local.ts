@@ -40,7 +40,7 @@ export async function openLocally(
     return null;
   const { preview, revision } = await core.options.coordinator.query({ stale: true, preview: open });
   // From here on nothing is awaited until the name is taken.
-  core.admit(session);
+  core.assertOwner(session);
   if (
     !preview ||
     (revision ?? 0) < core.revision ||
@@ -88,7 +88,7 @@ async function create(
   path: string,
 ): Promise<Created> {
   const file = await core.writeGateOf(share).run(
-    () => core.admit(session),
+    () => core.assertOwner(session),
     () => vfs.create(path),
   );
   try {

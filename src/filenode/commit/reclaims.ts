@@ -33,7 +33,7 @@ export async function reclaimLocally(
   if (under === undefined) return null;
   const { preview, revision } = await core.options.coordinator.query({ stale: true, reclaim });
   // From here on nothing is awaited until the reclaim is deferred.
-  core.admit(session);
+  core.assertOwner(session);
   const open = preview?.open;
   const hasNumber = under.nextNumber < under.id + limits.delegationNumbers;
   if (!open?.handle || (revision ?? 0) < core.revision || !under.isHeld || !hasNumber) return null;
@@ -98,7 +98,7 @@ export function awaitsReclaim({ commitState }: OpenHandle): boolean {
 /** Until then other clients may get the file without waiting for what this handle does. */
 export async function reclaimCommitted(core: NodeCore, handle: OpenHandle): Promise<void> {
   await core.deferred.committed(handle.session.id);
-  core.admit(handle.session);
+  core.assertOwner(handle.session);
   if (handle.closed)
     throw new HoldfastError(ErrorCode.FILE_CLOSED, `${handle.path}: the handle was closed meanwhile`);
 }

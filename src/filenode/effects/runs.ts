@@ -282,7 +282,7 @@ async function performNow(
 // A paused process may resume with a lease, if it has registered again by then: not the lease that it began
 // under.
 function admitStill(core: NodeCore, session: OwnedSession | null, incarnation: number): void {
-  core.admit(session);
+  core.assertOwner(session);
   if (core.options.lease.incarnation === incarnation) return;
   throw new HoldfastError(ErrorCode.NOT_OWNER, `${core.node} has registered again since this began`, {
     node: core.node,

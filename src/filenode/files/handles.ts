@@ -77,7 +77,7 @@ export function takenHandle(core: NodeCore, session: OwnedSession, record: v1.IH
   if (handle !== undefined) return handle;
   // A node that has lost the session has dropped its handles too: only the next owner knows whether this one
   // is open.
-  core.admit(session);
+  core.assertOwner(session);
   throw new HoldfastError(ErrorCode.FILE_CLOSED, `${record.path}: the handle was closed meanwhile`);
 }
 
@@ -290,7 +290,7 @@ export function pipeOf(core: NodeCore, handle: OpenHandle): WritePipe {
 
 // A write that was queued when the handle was closed must not land: the next client has the file already.
 function admitWrite(core: NodeCore, handle: OpenHandle): void {
-  core.admit(handle.session);
+  core.assertOwner(handle.session);
   if (handle.closed)
     throw new HoldfastError(
       ErrorCode.FILE_CLOSED,

@@ -34,7 +34,7 @@ interface Host {
   };
   workspacesIn(share: string): KnownWorkspaces;
   writeGateOf(share: string): KernelGate;
-  admit(session: OwnedSession): void;
+  assertOwner(session: OwnedSession): void;
 }
 
 /**
@@ -70,7 +70,7 @@ export class Staging {
       staged.catch(() => this.open.delete(key));
     }
     (session.stagedIn ??= new Set()).add(piece.share);
-    await (await staged).write(piece.offset, piece.data, () => this.core.admit(session));
+    await (await staged).write(piece.offset, piece.data, () => this.core.assertOwner(session));
   }
 
   /** The content of a file of the same share. Where the storage can, the two share their blocks. */
@@ -116,7 +116,7 @@ export class Staging {
     }
     (session.stagedIn ??= new Set()).add(share);
     const there = this.whileOwned(session, await directory.made);
-    const admit = () => this.core.admit(session);
+    const admit = () => this.core.assertOwner(session);
     const few = new KernelGate(OPEN_AT_ONCE);
     const write = (file: v1.StagedFile) =>
       few.run(admit, () => this.writeWhole(share, there, `${name}/${file.name}`, file, admit));
@@ -137,7 +137,7 @@ export class Staging {
   /** The next owner stages under the same names, so a step that comes after a stall of the storage would replace its content. */
   private whileOwned(session: OwnedSession, vfs: Vfs): Vfs {
     return interceptVfs(vfs, async ({ kind }, run) => {
-      if (kind === "change") this.core.admit(session);
+      if (kind === "change") this.core.assertOwner(session);
       return run();
     });
   }

@@ -84,7 +84,7 @@ export class OpenHandle {
   /** This node has served it since it was opened, and so knows whether anything was written through it. */
   sinceOpen = false;
   /** What its open has told the client, and when. Null: it may have changed more than the file's data and name since. */
-  told: (Seen & { readonly atMs: number }) | null = null;
+  cachedStat: (Seen & { readonly atMs: number }) | null = null;
   /** Each write is fsynced before its response. Otherwise a flush fsyncs, and so may the close. */
   writeThrough: boolean;
   readonly unsynced = new UnsyncedWrites();

@@ -12,7 +12,7 @@ export const FILENODE_BUGS = {
   noLeaseCheckBeforeReply: {
     rule: "files",
     breaks: "a call does not check the node lease again before its response",
-    patches: [["filenode/calls/serve.js", "admitResponse(core, call); return reply;", "return reply;"]],
+    patches: [["filenode/calls/serve.js", "assertMayRespond(core, call); return reply;", "return reply;"]],
   },
   lateWriteAfterTakeover: {
     rule: "files",
