@@ -57,8 +57,6 @@ export interface OpenOptions extends CallOptions {
 /** Between two tries to open a file that another client keeps others out of. */
 const SHARE_PAUSE_MS = 100;
 
-const HELD: ReadonlySet<ErrorCode> = new Set([ErrorCode.FILE_NOT_AVAILABLE, ErrorCode.SHARING_VIOLATION]);
-
 /** Options of a call by path. */
 export interface InDirectory {
   /** Key of this client's own lease of the directory: it stays, as the client knows of the change. */
@@ -250,19 +248,9 @@ export class Session {
   ): Promise<void> {
     const source = parsePath(from);
     const targetPath = pathInShare(to, source.share, from);
-    const body = { rename: { ...source, targetPath, replace: options.replace === true } };
-    if (this.#engine.settings.identity !== "") {
-      try {
-        return void (await this.#call(body, true, { ...options, waitForAvailable: false }));
-      } catch (error) {
-        const { code, extras } = HoldfastError.from(error);
-        if (!HELD.has(code) || extras.cause) throw error;
-      }
-      // A former run of this program may have left the handle that is in the way. Only an open closes it.
-      const handle = await this.open(from, { ...callOptions(options), access: Access.READ_ATTRIBUTES });
-      await handle.close(options);
-    }
-    await this.#call(body, true, options);
+    const closeMyOrphans = this.#engine.settings.identity !== "";
+    const rename = { ...source, targetPath, replace: options.replace === true, closeMyOrphans };
+    await this.#call({ rename }, true, options);
   }
 
   /** Sets attributes of a file, a read-only one included. From cluster version 14 on that is one step. */

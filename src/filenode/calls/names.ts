@@ -12,7 +12,7 @@ import { baseName, parentOf } from "../../vfs/paths.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, handleOf, needPosix, onHandle, type Reply } from "./call.js";
 import { type EffectRequest, effectCall, throughHandle } from "./effect.js";
-import { closeOrphans, inWayOfName } from "./orphans.js";
+import { closeLeftHandles, closeOrphans, inWayOfName } from "./orphans.js";
 import { labelsOfNew } from "./posix-change.js";
 import { stagedFiles } from "./staged-files.js";
 import { MAKES_DIRECTORY, needPuts, stagedId } from "./put.js";
@@ -54,6 +54,7 @@ async function renameByPath(
   let renamedFileId = "";
   const reply = await byPath(core, call, request, DELETES, async ({ vfs, share, path, stat, parentStat }) => {
     const source = existing({ path, stat });
+    if (request.closeMyOrphans) await closeLeftHandles(core, call, share, source.fileId);
     renamedFileId = source.directory ? "" : source.fileId;
     const target = await newName({
       vfs,

@@ -58,13 +58,35 @@ export async function closeOrphans(core: NodeCore, call: Call, inWay: InWay): Pr
       throw new HoldfastError(ErrorCode.CANCELLED, "cancelled while the client reclaims its handles");
   }
   for (const { id } of orphans.those(inWay)) {
-    core.delegations.endReclaims(session);
-    const closeHandle = { fence: session.fence(), handleId: id ?? null, orphan: true };
-    const { error } = await core.options.coordinator.execute({ closeHandle }, call.deadlineMs);
-    if (error && error.code !== ErrorCode.NO_CHANGE) throw HoldfastError.fromDetail(error);
+    await closeOrphan(core, call, id);
     orphans.forget(id);
   }
   return true;
+}
+
+/** Closes the disconnected handles on a file that the call's client has left in other sessions. */
+export async function closeLeftHandles(
+  core: NodeCore,
+  call: Call,
+  share: string,
+  fileId: string,
+): Promise<void> {
+  const { session } = call;
+  const isLeft: InWay = (handle) =>
+    handle.share === share && handle.fileId === fileId && handle.sessionId !== session.id;
+  for (const { id } of (await orphansOf(core, session.record))?.those(isLeft) ?? [])
+    await closeOrphan(core, call, id);
+}
+
+async function closeOrphan(
+  core: NodeCore,
+  { session, deadlineMs }: Call,
+  id?: Uint8Array | null,
+): Promise<void> {
+  core.delegations.endReclaims(session);
+  const closeHandle = { fence: session.fence(), handleId: id ?? null, orphan: true };
+  const { error } = await core.options.coordinator.execute({ closeHandle }, deadlineMs);
+  if (error && error.code !== ErrorCode.NO_CHANGE) throw HoldfastError.fromDetail(error);
 }
 
 const ATTRIBUTES_ONLY =
