@@ -122,10 +122,22 @@ class DoublingStream implements StreamEvents<v1.IFileResponse> {
     this.events.onClosed(reason);
   }
 
+  private sendAndBreak(request: v1.IFileRequest): void {
+    this.streams.simulation.tally.fault("response lost with its connection");
+    this.diverted.set(request.id ?? 0, () => {
+      this.isClosed = true;
+      this.link.close();
+      this.events.onClosed("the connection broke");
+    });
+    this.link.send(request);
+  }
+
   private send(request: v1.IFileRequest): void {
     const { simulation: sim, dice, faults } = this.streams;
     const id = request.id ?? 0;
     if (!request.context?.request || !dice.chance(faults.doubled)) return this.link.send(request);
+    // A non-durable handle closes with its connection.
+    if (request.write?.append && dice.chance(0.3)) return this.sendAndBreak(request);
     const replay = request.context.replay || dice.chance(0.5);
     const sendCopy = (onResponse: (response: v1.IFileResponse) => void) => {
       if (this.isClosed) return;
