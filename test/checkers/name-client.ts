@@ -123,10 +123,17 @@ export class NameClient {
   readonly focused: Record<"claim" | "plainAppend", () => Promise<unknown>> = {
     claim: () =>
       this.prng.chance(0.35) ? this.put("a") : this.rename("a", this.prng.pick(["b", "c"]), true),
-    plainAppend: () =>
-      this.posix
-        ? this.put("a")
-        : this.withFile("a", (file) => this.changeContent(file), "open", { kind: "plain" }),
+    plainAppend: async () => {
+      let isThere = false;
+      const append = async ({ id, library }: OpenFile) => {
+        isThere = true;
+        const data = this.history.newId();
+        await this.record({ op: "append", handle: id, data }, () => library.append(Buffer.from(data)));
+      };
+      // No other step touches this file, so an append that was denied stays to be seen.
+      if (!this.posix) await this.withFile("log", append, "open", { kind: "plain" });
+      if (!isThere) await this.withFile("log", append, "open-if");
+    },
   };
 
   step(): Promise<unknown> {
