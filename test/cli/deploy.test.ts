@@ -7,10 +7,13 @@ import { makeContext } from "../../src/cli/context.js";
 import { configOf, ETC } from "../../src/cli/deploy/bundle.js";
 import { ClusterDirectory } from "../../src/cli/deploy/cluster-directory.js";
 import type { InstallPreview } from "../../src/cli/deploy/install.js";
+import { clusterUidOf, requireListed } from "../../src/cli/deploy/identity.js";
+import { keepalivedConf, withPeersOf } from "../../src/cli/deploy/keepalived.js";
 import { type Plan, type PlannedHost, STANDARD_PORTS } from "../../src/cli/deploy/plan.js";
 import { needsRestart } from "../../src/cli/deploy/restart.js";
 import { CephAdmin } from "../../src/cli/deploy/rollout/ceph-admin.js";
 import { deploy } from "../../src/cli/deploy/rollout/deploy.js";
+import { checkHosts } from "../../src/cli/deploy/rollout/host-checks.js";
 import { roll, type Row } from "../../src/cli/deploy/rollout/roll.js";
 import { installBundle, writeFile } from "../../src/cli/deploy/rollout/scripts.js";
 import { localShell, sshShell, word } from "../../src/cli/deploy/rollout/shell.js";
@@ -48,7 +51,10 @@ const RUNNING: Facts = {
   missing: [],
   user: "holdfast",
   isRunning: true,
-  leaseMs: 1_000,
+  config: null,
+  ca: "ours",
+  hasData: true,
+  blockers: [],
   keepalivedConf: "",
   isMounted: true,
   isInFstab: true,
@@ -63,7 +69,8 @@ const EMPTY: Facts = {
     isPackaged: false,
     user: "",
     isRunning: false,
-    leaseMs: null,
+    ca: "",
+    hasData: false,
     isMounted: false,
     isInFstab: false,
   },
@@ -88,7 +95,7 @@ const writes = (name: string, restartsNode = false) => ({
   restartsNode,
 });
 const SETTING = writes("node.yaml", true);
-const HEALTHY = { isLeader: false, isHealthy: true, needsRestart: false };
+const HEALTHY = { isLeader: false, isLearner: false, isHealthy: true, needsRestart: false };
 
 /** n1 leads. */
 function target(i: number, facts: Partial<Facts> = {}, more: Partial<Target> = {}, plan = PLAN): Target {
@@ -101,6 +108,9 @@ function target(i: number, facts: Partial<Facts> = {}, more: Partial<Target> = {
     bundleHasFenceKey: false,
     needsCertificate: false,
     changesVrrp: false,
+    mustRegisterLease: false,
+    hasOtherCa: false,
+    withPeers: "",
     ...more,
   };
 }
@@ -143,7 +153,7 @@ describe("the plan of holdfast deploy", () => {
     ]);
   });
 
-  it("upgrades all nodes before any gets a setting, after a stopped one and before a new one", () => {
+  it("upgrades all nodes before any gets a setting, after a stopped one and a new one", () => {
     const targets = [
       target(4, EMPTY),
       target(1, { build: OLD }),
@@ -152,8 +162,31 @@ describe("the plan of holdfast deploy", () => {
     ];
     assert.deepEqual(
       planOf(targets).map((line) => line.replace(/ programs.*/, "")),
-      ["n3 package install", "n2 package!", "n1 package!", "n2 install!", "n1 install!", "n4 package"],
+      ["n3 package install", "n4 package", "n2 package!", "n1 package!", "n2 install!", "n1 install!"],
     );
+  });
+
+  it("gives the running hosts only their VRRP peers before a new host, unless they would not hear it", () => {
+    const brief = (more: Partial<Target>) =>
+      planOf([target(1, {}, more), target(4, EMPTY)]).map((line) => line.replace(/ programs.*/, ""));
+    assert.deepEqual(brief({ preview: SETTING, withPeers: "n4" }), ["n1 peers", "n4 package", "n1 install!"]);
+    assert.deepEqual(brief({ preview: writes("keepalived.conf"), changesVrrp: true }), [
+      "n1 install",
+      "n4 package",
+    ]);
+    const confOf = (plan: Plan) => keepalivedConf({ ...plan, vrrp: { unicast: true } }, hostAt(1), "/data");
+    const fewer = confOf({ ...PLAN, hosts: [1, 2].map(hostAt) });
+    assert.equal(withPeersOf(fewer, confOf({ ...PLAN, virtualIp: "192.0.2.11" })), confOf(PLAN));
+  });
+
+  it("has the nodes register their leases before any gets a shorter one", () => {
+    const targets = [1, 2].map((i) => target(i, {}, { preview: SETTING, mustRegisterLease: true }));
+    assert.deepEqual(planOf(targets), [
+      "n2 registerLease!",
+      "n1 registerLease!",
+      "n2 install!",
+      "n1 install!",
+    ]);
   });
 
   it("renews a certificate whatever the cluster's health", () => {
@@ -184,6 +217,10 @@ describe("the plan of holdfast deploy", () => {
       assert.throws(() => visitsOf(plan, [target(1, facts)], NEW), why);
     rejects({ build: "0.11.0+cccc" }, /n1 has Holdfast 0.11.0\+cccc, and this program is the older/);
     rejects({ build: OLD, isPackaged: false }, /not from the Debian package/);
+    rejects(
+      { build: OLD, blockers: ["process 7 (holdfast lock)"] },
+      /on n1, process 7 .* blocks its upgrade/,
+    );
     rejects({ ...EMPTY, architecture: "" }, /n1 has no apt/);
     rejects({ missing: ["curl"], architecture: "" }, /n1 lacks curl/);
     rejects(EMPTY, /no line for \/srv\/holdfast in \/etc\/fstab/, { ...PLAN, storage: "gluster" });
@@ -204,6 +241,7 @@ describe("the plan of holdfast deploy", () => {
 describe("holdfast deploy on a running cluster", () => {
   let rows: Row[];
   let visited: string[];
+  let voters: string[];
   const set = (node: string, more: Partial<Row>) =>
     void (rows = rows.map((row) => (row.node === node ? { ...row, ...more } : row)));
   const fault = (code: ConditionCode) => ({
@@ -220,10 +258,12 @@ describe("holdfast deploy on a running cluster", () => {
       node,
       address: node,
       role: "follower",
+      leader: "n1",
       build: NEW,
       uptimeMs: 1_000,
     }));
     visited = [];
+    voters = ["n1", "n2", "n3"];
   });
 
   /** `effect` is what a visit does to the cluster. */
@@ -234,6 +274,7 @@ describe("holdfast deploy on a running cluster", () => {
   ) {
     const roller = {
       status: async () => rows,
+      voters: async () => voters,
       async visit({ target: { host } }: Visit) {
         visited.push(host.name);
         effect(host.name);
@@ -241,13 +282,12 @@ describe("holdfast deploy on a running cluster", () => {
       say() {},
       async pause() {},
     };
-    const leases = new Map(rows.map(({ node }) => [node, 1_000]));
-    return roll(roller, visitsOf(PLAN, targets, NEW), { build: NEW, looksMax: 50, force, leases });
+    return roll(roller, visitsOf(PLAN, targets, NEW), { build: NEW, looksMax: 50, force, isSmall: false });
   }
 
   it("touches no host while another is unhealthy, unless it is forced", async () => {
-    set("n3", DOWN);
-    await assert.rejects(run(), /deploy has stopped: n3 is unreachable/);
+    set("n3", fault("SHARE_NOT_SERVED"));
+    await assert.rejects(run(), /deploy has stopped: n3 is degraded/);
     assert.deepEqual(visited, []);
     await run(undefined, undefined, true);
     assert.deepEqual(visited, ["n2", "n3", "n1"]);
@@ -276,22 +316,81 @@ describe("holdfast deploy on a running cluster", () => {
     assert.equal(visited.length, 3);
   });
 
-  it("excuses a missing lease only at a node that has a longer one than another", async () => {
-    const effect = (node: string) =>
-      visited.length < 3 ? set(node, fault("LEASE_NOT_HELD")) : visited.forEach((each) => set(each, WELL));
-    const longer = { ...PLAN, settings: { ...PLAN.settings, options: { leaseMs: 2_000 } } };
-    await run(effect, three({}, { preview: SETTING }, longer));
-    visited = [];
-    await assert.rejects(run(effect), /n2 is degraded/);
+  it("takes no voter down that the majority needs, also if it is forced", async () => {
+    set("n3", DOWN);
+    await assert.rejects(
+      run(undefined, undefined, true),
+      /without n2, only 1 of the voters n1, n2, n3 would work/,
+    );
+    set("n3", { ...WELL, role: "learner" });
+    voters = ["n1", "n2"];
+    await assert.rejects(run(), /without n2, only 1 of the voters n1, n2 would work/);
+    assert.deepEqual(visited, []);
   });
 
-  it("does not wait for a new host before it has installed that, but afterwards", async () => {
-    rows.push({ ...(rows[0] as Row), node: "n4", address: "n4", ...DOWN });
-    await assert.rejects(
-      run(undefined, [...three({}, { preview: SETTING }), target(4, EMPTY)]),
-      /n4 is unreachable/,
+  it("restarts the nodes of a cluster that has no quorum to lose, if it is forced", async () => {
+    for (const node of voters) set(node, { ...fault("LEADER_UNKNOWN"), leader: "" });
+    await run(undefined, undefined, true);
+    assert.deepEqual(visited, ["n2", "n3", "n1"]);
+  });
+
+  it("installs the host that restores the majority first, whatever the health of the others", async () => {
+    rows = rows.map((row) => (row.node === "n3" ? { ...row, node: "n4", address: "n4", ...DOWN } : row));
+    set("n1", fault("NODE_UNREACHABLE"));
+    voters = ["n1", "n2"];
+    const joins = (node: string) => {
+      if (node !== "n4") return;
+      voters.push(node);
+      for (const each of voters) set(each, WELL);
+    };
+    await run(joins, [...three({}, { preview: SETTING }).slice(0, 2), target(4, EMPTY)]);
+    assert.deepEqual(visited, ["n4", "n2", "n1"]);
+  });
+});
+
+describe("the cluster of a directory", () => {
+  const directory = { path: "/office", planFile: "/office/cluster.yaml", clusterUid: "aaaa", ca: "ours" };
+  const check = (facts: Partial<Facts>, options = {}, remembered = "aaaa") =>
+    checkHosts({ ...directory, clusterUid: remembered }, PLAN, three(facts), false, options);
+
+  it("is the one that it remembers, or one that was restored from that", () => {
+    const node = (name: string, clusterUid: string, ...formerUids: string[]) => ({
+      name,
+      clusterUid,
+      formerUids,
+    });
+    const uidOf = (...nodes: ReturnType<typeof node>[]) => clusterUidOf(nodes, "aaaa", "/office");
+    assert.equal(uidOf(node("n1", ""), node("n2", "aaaa")), "aaaa");
+    assert.equal(uidOf(node("n1", "aaaa"), node("n2", "bbbb", "aaaa")), "bbbb");
+    assert.throws(() => uidOf(node("n1", "bbbb")), /n1 belongs to another cluster \(bbbb\)/);
+    assert.throws(
+      () => uidOf(node("n1", "aaaa"), node("n2", "bbbb")),
+      /n1 and n2 belong to different clusters/,
     );
-    assert.deepEqual(visited, ["n2", "n3", "n1", "n4"]);
+  });
+
+  it("is not started again from nothing, and keeps its CA, but by the flag for that", () => {
+    const general = { force: true, overwrite: true, adopt: true };
+    assert.throws(() => check(EMPTY, { ...general, replaceCa: true }), /would start a new cluster/);
+    assert.throws(
+      () => check({ ca: "theirs" }, { ...general, newCluster: true }),
+      /another cluster has n1, n2, n3/,
+    );
+    check(EMPTY, { newCluster: true });
+    check(EMPTY, {}, "");
+    check({ ca: "theirs" }, { replaceCa: true });
+  });
+
+  it("has no member that the file lacks, also while no node responds", () => {
+    assert.throws(() => requireListed(directory, PLAN, [{ name: "n5" }], []), /n5 is a member .* lacks it/);
+    requireListed(directory, PLAN, [{ name: "n5" }], ["n5"]);
+    const { config } = target(1, {}, {}, { ...PLAN, hosts: [1, 2, 5].map(hostAt) });
+    assert.throws(() => check({ config, isRunning: false }), /n5 is a member/);
+  });
+
+  it("gets no other gRPC port while it runs", () => {
+    const { config } = target(1, {}, {}, { ...PLAN, ports: { ...PLAN.ports, grpc: 7400 } });
+    assert.throws(() => check({ config }), /n1 runs at 192.0.2.1:7400, and cluster.yaml says 192.0.2.1:7401/);
   });
 });
 

@@ -133,6 +133,13 @@ describe("the Debian package and its units under systemd", function () {
     assert.match(await sh(page), /<title>/);
   });
 
+  it("save a snapshot by the backup timer's service", async () => {
+    assert.equal(await property("ActiveState", "holdfast-backup.timer"), "active");
+    await sh("systemctl start holdfast-backup");
+    assert.match(await sh("ls /var/lib/holdfast-backup"), /^holdfast-.*\.snapshot$/m);
+    assert.equal(await sh("cat /var/lib/holdfast/backup-result"), "success");
+  });
+
   it("load the rule for NFS, and again after nftables has flushed it", async () => {
     const rule = "nft list table bridge holdfast";
     assert.match(await sh(rule), /sport 2049/);

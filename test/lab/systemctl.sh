@@ -1,7 +1,7 @@
 #!/bin/bash
 # Stands in for systemctl on a host of the lab, which has no first process of its own. It runs a unit's ExecStart as its User, with
 # the capability that it names, and restarts nothing. For NAME.socket it runs NAME@.service at each connection. NAME.mount
-# is a line of /etc/fstab.
+# is a line of /etc/fstab. NAME.timer never elapses.
 set -u
 state=/run/systemd/system
 verb=$1
@@ -53,6 +53,15 @@ for word; do
         "$point" </dev/null >>/var/log/mount.log 2>&1 ;;
     esac || exit
     continue
+  fi
+  if [[ $unit = *.timer ]]; then
+    case $verb in
+      start | restart) touch "$state/$unit.active" ;;
+      stop) rm -f "$state/$unit.active" ;;
+      is-active) [ -e "$state/$unit.active" ] || exit ;;
+      disable) [ "$1" != --now ] || rm -f "$state/$unit.active" ;;
+    esac
+    [[ $verb = *able* ]] || continue
   fi
   case $verb in
     enable) touch "$state/$unit.enabled" ;;

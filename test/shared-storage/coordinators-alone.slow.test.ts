@@ -85,6 +85,36 @@ describe("a cluster of coordinators alone, by the manual's commands", function (
     epoch = Number(claimed.epoch);
   });
 
+  it("is changed from no directory of another cluster, from no old copy, and by no second run", async () => {
+    const stops = async (commands: string, why: RegExp) => {
+      const { code, stderr } = await shell(operator, commands);
+      assert.match(stderr, why);
+      assert.equal(code, 5);
+    };
+    const state = () =>
+      Promise.all(hosts.map((host) => must(host, "cat /var/lib/holdfast/pid /etc/holdfast/checksums")));
+    const before = await state();
+    await must(operator, `mkdir staging; cd staging; ${step("Coordinators alone").split("\n")[0]}`);
+    for (const command of ["deploy --yes", "add-host n4=10.77.0.4", "members remove n3"])
+      await stops(`cd staging; holdfast ${command}`, /the default context is that of another/);
+    await stops(
+      "holdfast deploy --dir staging/holdfast-cluster --yes --overwrite --force",
+      /another cluster has n1, n2, n3/,
+    );
+    const fromCopy = (edit: string) =>
+      `rm -rf copy; cp -a ${DIRECTORY} copy; ${edit}; holdfast deploy --dir copy --yes --force`;
+    await stops(fromCopy("echo 0123 >copy/.cluster-uid"), /n\d belongs to another cluster/);
+    await stops(
+      fromCopy("sed -i '/- name: n3/,+2d' copy/cluster.yaml"),
+      /n3 is a member of the cluster, and .* lacks it/,
+    );
+    const other = "ssh root@10.77.0.3 flock /run/holdfast-deploy.lock sh -c \\'echo\\;cat\\'";
+    const whileLocked = `coproc { ${other}; }; read -r <&"\${COPROC[0]}"; echo '  logLevel: warn' >>copy/cluster.yaml`;
+    // bash would become its last command, and close the pipe that keeps the other run alive.
+    await stops(`${fromCopy(whileLocked)} --host n1 || exit`, /another holdfast deploy is changing n3/);
+    assert.deepEqual(await state(), before);
+  });
+
   it("replaces a host that was uninstalled", async () => {
     const old = hosts[2] as Host;
     assert.doesNotMatch(await everything(old, "holdfast uninstall"), OF_STORAGE);

@@ -17,7 +17,7 @@ import { until } from "../until.js";
 const SLOW_MACHINE = { leaseMs: 6_000, tickMs: 50, readyTimeoutMs: 5_000, loopDelayDegradedMs: 5_000 };
 /** The files that a deployment may write, with their inodes and times. */
 const FINGERPRINT =
-  "find /etc /run/systemd /root /srv -xdev -type f -printf '%p %i %C@\\n' | sort; ls /run /var/cache";
+  "find /etc /run/systemd /root /srv -xdev -type f -printf '%p %i %C@\\n' | sort; ls --ignore=holdfast-deploy.lock /run /var/cache";
 
 describe("holdfast deploy over a real sshd, from empty hosts on CephFS", function () {
   this.timeout(8 * WITHIN_MS);

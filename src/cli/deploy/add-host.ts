@@ -9,12 +9,13 @@ import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { ClusterDirectory } from "./cluster-directory.js";
 import { hostOf } from "./host-names.js";
+import { identify, type IdentityOptions } from "./identity.js";
 import { isUnicast } from "./keepalived.js";
 import { checkPlan, endpoint, withFlags, virtualAddresses } from "./plan.js";
 import { unfit } from "./this-host.js";
 
 /** Options of `holdfast add-host`. */
-export interface AddHostOptions {
+export interface AddHostOptions extends Pick<IdentityOptions, "ignoreMember"> {
   readonly dir?: string;
   readonly clientAddress?: string;
   readonly replace?: string;
@@ -27,6 +28,8 @@ export async function addHost(given: CliContext, word: string, options: AddHostO
   const wanted = await hostOf(word, 0, "host");
   const all = directory.connect(given);
   const running = (await collectStatus(all)).filter(({ error }) => error === null);
+  const ignoreMember = [wanted.name, options.replace ?? "", ...(options.ignoreMember ?? [])];
+  const { uid } = await identify(all, directory, before, running, { ignoreMember });
   // Each step would wait for a dead host.
   const endpoints = running.length > 0 ? running.map(({ address }) => address) : all.endpoints;
   const context = { ...all, endpoints, out() {} };
@@ -80,6 +83,7 @@ export async function addHost(given: CliContext, word: string, options: AddHostO
   await directory.check(plan, host);
   // It may throw, so before the cluster changes.
   directory.carriedFiles(plan);
+  if (uid !== "") directory.remember(uid);
   if (old) await removeMember(context, old.name);
   if (!added)
     await addMember(context, host.name, {

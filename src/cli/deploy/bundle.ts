@@ -21,7 +21,17 @@ export const FENCE_CONF = `${ETC}/fence/ceph.conf`;
 export const MONITORS_UNITS = [MONITORS_UNIT, "holdfast-monitors@.service"] as const;
 export const MONITORS = `${ETC}/monitors`;
 export const REMOUNT_UNITS = [REMOUNT_UNIT, "holdfast-remount@.service"] as const;
+export const BACKUP_UNITS = ["holdfast-backup.timer", "holdfast-backup.service"] as const;
 export const UNITS = ["holdfast.service", "holdfast-companion.service"] as const;
+/** Prints the last lines that the node and systemd have written about it. */
+export const JOURNAL = [
+  "journalctl",
+  "--quiet",
+  "--no-pager",
+  "--output=cat",
+  "--lines=12",
+  `--unit=${UNITS[0]}`,
+];
 
 const REWRITTEN =
   "# holdfast init --refresh writes this file again. Changes belong below `settings` in cluster.yaml.";
@@ -78,14 +88,17 @@ export function configOf(plan: Plan, host: PlannedHost, data = DATA): Record<str
 
 /** The files of a host's bundle by name, all but the certificates. */
 export function bundleFiles(plan: Plan, host: PlannedHost, data = DATA): Map<string, string> {
-  const { storage, mount, uid, virtualIp } = plan;
+  const { storage, mount, uid, virtualIp, snapshotsKept } = plan;
   const config = configOf(plan, host, data);
   const files = new Map([
     [
       "node.yaml",
       `# Node ${host.name}. All fields: docs/reference/configuration.md\n${REWRITTEN}\n${stringify(config)}`,
     ],
-    ["site.yaml", `# Read by holdfast install.\n${stringify({ storage, mount, uid, virtualIp })}`],
+    [
+      "site.yaml",
+      `# Read by holdfast install.\n${stringify({ storage, mount, uid, virtualIp, snapshotsKept })}`,
+    ],
     [UNITS[0], nodeUnit(mount)],
     [UNITS[1], template(UNITS[1])],
   ]);

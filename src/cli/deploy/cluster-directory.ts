@@ -6,7 +6,6 @@ import {
   mkdirSync,
   readdirSync,
   readFileSync,
-  realpathSync,
   rmSync,
   writeFileSync,
 } from "node:fs";
@@ -20,7 +19,6 @@ import { isMapping } from "../../node/schema/structure.js";
 import { readYamlDocument, readYamlFile } from "../../node/yaml-file.js";
 import { isWithin } from "../../runtime/is-within.js";
 import { Authority } from "../certs/authority.js";
-import { findContextFile } from "../context-file.js";
 import { type CliContext, makeContext, usageError } from "../context.js";
 import { inOurWords } from "../node-config.js";
 import { bundleFiles, configOf, FENCE_KEYRING, namedFiles, TLS } from "./bundle.js";
@@ -30,6 +28,7 @@ import { hearEachOther, KEEPALIVED_CONF } from "./keepalived.js";
 import { NFS_RULE, NFS_UNIT } from "./nfs-rule.js";
 import { ADMIN, checkPlan, endpointsOf, type Plan, type PlannedHost, virtualAddresses } from "./plan.js";
 import { updateDocument } from "./plan-text.js";
+import { findDirectory, textOf, UID_FILE } from "./which-directory.js";
 
 const CA_DAYS = 3_650;
 const DAYS = 397;
@@ -52,11 +51,23 @@ export class ClusterDirectory {
     this.certs = join(this.path, "certs");
   }
 
-  /** The directory that `--dir` names, or else that of the context file. */
+  /** `path` is what `--dir` says. */
   static find(path: string | undefined): ClusterDirectory {
-    const contextFile = findContextFile(process.env) ?? "";
-    const ofContext = existsSync(contextFile) ? dirname(realpathSync(contextFile)) : "holdfast-cluster";
-    return new ClusterDirectory(path ?? ofContext);
+    return new ClusterDirectory(path ?? findDirectory("name it with --dir"));
+  }
+
+  /** The uid of the cluster that this directory has last reached; empty before the first. */
+  get clusterUid(): string {
+    return textOf(join(this.path, UID_FILE));
+  }
+
+  remember(uid: string): void {
+    if (uid !== this.clusterUid) writeFileSync(join(this.path, UID_FILE), `${uid}\n`);
+  }
+
+  /** The CA's certificate. */
+  get ca(): string {
+    return textOf(join(this.certs, "ca.crt"));
   }
 
   get exists(): boolean {
@@ -117,8 +128,7 @@ export class ClusterDirectory {
   /** Writes the context file, with a renewed operator certificate, and then the plan. Comments in the plan stay. */
   save(plan: Plan): void {
     new Authority(this.certs).issue(ADMIN, [], DAYS);
-    const tls = { ca: "certs/ca.crt", cert: `certs/${ADMIN}.crt`, key: `certs/${ADMIN}.key` };
-    writeFileSync(this.contextFile, stringify({ endpoints: endpointsOf(plan), tls }));
+    this.saveContext(plan);
     if (!this.exists)
       return writePrivately(this.planFile, `# After a change: holdfast deploy\n${stringify(plan)}`);
     const before = this.read();
@@ -126,6 +136,13 @@ export class ClusterDirectory {
     const document = readYamlDocument(this.planFile, NAME_IT);
     updateDocument(document, before, plan);
     writePrivately(this.planFile, String(document));
+  }
+
+  /** A file that is as it should be is not written, so the directory may be read-only. */
+  saveContext(plan: Plan): void {
+    const tls = { ca: "certs/ca.crt", cert: `certs/${ADMIN}.crt`, key: `certs/${ADMIN}.key` };
+    const text = stringify({ endpoints: endpointsOf(plan), tls });
+    if (textOf(this.contextFile) !== text.trim()) writeFileSync(this.contextFile, text);
   }
 
   /** The files that `settings` names relative to cluster.yaml, by name; undefined for one that is not there. */

@@ -69,7 +69,7 @@ function checkInstalledNode({ name, cluster, member, data }: NodeConfig): void {
   if (present.name === name && present.cluster?.id === cluster.id && raftId === member.raftId) return;
   throw unfit(
     `this host has the data of ${present.name} (Raft id ${raftId}) of cluster ${present.cluster?.id}, and the bundle is for ${name} (${member.raftId}) of ${cluster.id}`,
-    `if that node is gone for good: systemctl stop holdfast holdfast-companion, move ${data} away, and install with --overwrite`,
+    `if that node is gone for good: holdfast uninstall, move ${data} away, and install again`,
   );
 }
 

@@ -15,7 +15,8 @@ import { type CliContext, usageError } from "../context.js";
 import { isForPrograms, printDocument } from "../document.js";
 import { EXIT } from "../exit-codes.js";
 import { inOurWords } from "../node-config.js";
-import { ETC, FENCE_KEYRING, MONITORS_UNITS, namedFiles, TLS, UNITS } from "./bundle.js";
+import { backupFiles, backupTimer } from "./backup-timer.js";
+import { ETC, FENCE_KEYRING, JOURNAL, MONITORS_UNITS, namedFiles, TLS, UNITS } from "./bundle.js";
 import { monitorFiles } from "./ceph-setup.js";
 import {
   type Account,
@@ -31,6 +32,7 @@ import {
 import { connectWith } from "./cluster-directory.js";
 import { fenceSetup } from "./fence-setup.js";
 import { securityNotes } from "./host-security.js";
+import { WHICH_CLUSTER } from "./identity.js";
 import { checkBeforeInstall, PROGRAM } from "./install-checks.js";
 import {
   CONFIG,
@@ -42,6 +44,7 @@ import {
   RULE,
   unitFile,
   VRRP_RULES,
+  WRITTEN_BY_INSTALL,
 } from "./installed-files.js";
 import { completeKeepalived, KEEPALIVED_CONF, vrrpPeers, vrrpWarnings } from "./keepalived.js";
 import { mountOrderFiles } from "./mount-order.js";
@@ -62,6 +65,7 @@ export interface InstallOptions {
   readonly user: string;
   readonly dryRun?: boolean;
   readonly overwrite?: boolean;
+  readonly replaceCa?: boolean;
   readonly tuneStorage?: boolean;
   readonly remountUnit?: boolean;
 }
@@ -87,6 +91,9 @@ interface Bundle {
 const [NODE_UNIT, WATCHDOG_UNIT] = UNITS;
 const START_WITHIN_MS = 300_000;
 const POLL_MS = 500;
+/** A node that systemd has restarted so often while `install` waits will not come up. */
+const RESTARTS_MAX = 3;
+const NEEDRESTART = "/etc/needrestart/conf.d";
 const AGAIN = "fix that, and run holdfast install again";
 
 /** `holdfast install`: works out all changes first, so that a host that is not fit stays untouched. */
@@ -96,6 +103,12 @@ export async function install(context: CliContext, path: string, options: Instal
   if (!/^[\w.][\w.@-]*$/.test(options.user))
     throw usageError(`--user ${options.user} is no user name`, "write --user holdfast");
   checkBeforeInstall(config, site);
+  const presentCa = contentOf(join(ETC, TLS.ca));
+  if (presentCa && String(presentCa).trim() !== String(bundle.read(TLS.ca)).trim() && !options.replaceCa)
+    throw unfit(
+      "this host belongs to another cluster: its CA is not that of the bundle",
+      `install a bundle from that cluster's directory. If that is lost, see ${WHICH_CLUSTER}`,
+    );
   const { account, changes: ofAccount } = serviceAccount(options.user, site.uid);
   const ofShares = shareDirectories(config, site, account);
   const isRunning = isActive(NODE_UNIT);
@@ -141,6 +154,7 @@ export async function install(context: CliContext, path: string, options: Instal
     ...(isRunning && !isStale ? [] : [awaitNode(context, config)]),
     ...(mustPromote ? [promote(context, config)] : []),
     ...(isKeepalivedFirst ? [] : ofKeepalived),
+    ...backupTimer(config, site, writes),
   ];
   // Before the start, which may need them.
   const peers = site.virtualIp === undefined ? null : vrrpPeers(keepalivedOf(bundle), config);
@@ -203,8 +217,7 @@ function filesOf(bundle: Bundle, account: Account): InstalledFile[] {
   // A member's certificate is an operator's too.
   const endpoints = config.cluster.members.map(({ grpc }) => grpc);
   return [
-    // Another CA means another cluster.
-    { ...copy(TLS.ca), isPermanent: true },
+    { ...copy(TLS.ca), isReplaceable: true },
     secret(TLS.key),
     copy(TLS.cert),
     // Before the configuration that names them.
@@ -220,6 +233,16 @@ function filesOf(bundle: Bundle, account: Account): InstalledFile[] {
       : []),
     ...remountFiles(config, site.mount, account),
     ...mountOrderFiles(config),
+    ...backupFiles(config, site, account),
+    // After an unattended upgrade, needrestart would restart the nodes of all hosts at about the same time.
+    ...(existsSync(NEEDRESTART)
+      ? [
+          text(
+            `${NEEDRESTART}/holdfast.conf`,
+            `${WRITTEN_BY_INSTALL}$nrconf{override_rc}{qr(^holdfast)} = 0;\n`,
+          ),
+        ]
+      : []),
     ...(config.nfs === undefined
       ? []
       : [text(RULE, textOf(NFS_RULE)), text(unitFile(NFS_UNIT), textOf(NFS_UNIT))]),
@@ -264,14 +287,21 @@ async function roleOf(context: CliContext, { advertise }: NodeConfig): Promise<s
 }
 
 function awaitNode(context: CliContext, config: NodeConfig): Change {
+  const restarts = () =>
+    Number(attempt(["systemctl", "show", "--value", "--property=NRestarts", NODE_UNIT]).stdout);
   const apply = async () => {
-    for (
-      const endMs = Date.now() + START_WITHIN_MS;
-      (await roleOf(context, config)) === "";
-      await sleep(POLL_MS)
-    )
-      if (Date.now() > endMs || attempt(["systemctl", "is-failed", "--quiet", NODE_UNIT]).ok)
-        throw unfit(`${config.name} does not start`, "journalctl -u holdfast");
+    const [endMs, before] = [Date.now() + START_WITHIN_MS, restarts()];
+    for (; (await roleOf(context, config)) === ""; await sleep(POLL_MS)) {
+      const isLooping = restarts() - before >= RESTARTS_MAX;
+      if (!isLooping && Date.now() <= endMs && !attempt(["systemctl", "is-failed", "--quiet", NODE_UNIT]).ok)
+        continue;
+      const journal = attempt(JOURNAL).stdout;
+      if (journal !== "") context.say(journal);
+      throw unfit(
+        `${config.name} ${isLooping ? "keeps restarting" : "does not start"}`,
+        "journalctl -u holdfast",
+      );
+    }
   };
   return { text: `wait until ${config.name} responds`, apply };
 }

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { KEEPALIVED, VRRP_RULES } from "../../node/virtual-ips/wake-up-guard.js";
 import { HOST_CONTEXT } from "../context-file.js";
-import { ETC, FENCE_KEYRING, MONITORS_UNITS, REMOUNT_UNITS, TLS, UNITS } from "./bundle.js";
+import { BACKUP_UNITS, ETC, FENCE_KEYRING, MONITORS_UNITS, REMOUNT_UNITS, TLS, UNITS } from "./bundle.js";
 import { type Change, file, type WantedFile } from "./changes.js";
 import { Checksums } from "./checksums.js";
 import { difference } from "./difference.js";
@@ -26,7 +26,7 @@ export const GLUSTERD_DROP_IN = unitFile("glusterd.service.d/holdfast-socket.con
  * the fence's, and those of an installation that has no checksums.
  */
 export function installedPaths(checksums: Checksums): string[] {
-  const units = [NFS_UNIT, ...MONITORS_UNITS, ...REMOUNT_UNITS, ...UNITS].map(unitFile);
+  const units = [NFS_UNIT, ...BACKUP_UNITS, ...MONITORS_UNITS, ...REMOUNT_UNITS, ...UNITS].map(unitFile);
   const inEtc = [...Object.values(TLS), FENCE_KEYRING].map((name) => `${ETC}/${name}`);
   const dropIns = readdirSync(unitFile(""), { withFileTypes: true })
     .flatMap((entry) =>
@@ -54,8 +54,8 @@ export const isFromBundle = (path: string): boolean => contentOf(path)?.includes
 export interface InstalledFile extends WantedFile {
   /** Its difference may be shown. Never for keys. */
   readonly isShown?: boolean;
-  /** No later bundle should change it. */
-  readonly isPermanent?: boolean;
+  /** The caller has decided that it may be replaced, whoever wrote it. */
+  readonly isReplaceable?: boolean;
 }
 
 const WORDS = { written: "changes", edited: "was edited by hand", unknown: "is not as in the bundle" };
@@ -69,11 +69,11 @@ export function fileChanges(wanted: readonly InstalledFile[]) {
   const differences: string[] = [];
   for (const each of wanted)
     for (const change of file(each)) {
-      const { path, content, isShown, isPermanent } = each;
+      const { path, content, isShown, isReplaceable } = each;
       changes.push(change);
       written.push(path);
       if (change.replaces === undefined) continue;
-      const origin = isPermanent ? "unknown" : checksums.originOf(path, change.replaces);
+      const origin = isReplaceable ? "written" : checksums.originOf(path, change.replaces);
       if (origin !== "written") foreign.push(path);
       if (isShown)
         differences.push(

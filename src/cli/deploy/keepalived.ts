@@ -103,6 +103,13 @@ export function hearEachOther(a: string, b: string): boolean {
   );
 }
 
+/** A host's file with the unicast peers of another, and all else as it is. */
+export function withPeersOf(conf: string, other: string): string {
+  const peers = /^\tunicast_peer \{[^}]*\}/gm;
+  const [wanted] = other.match(peers) ?? [];
+  return wanted === undefined ? conf : conf.replace(peers, wanted);
+}
+
 /** The hosts whose advertisements must arrive. With multicast the file names none, so they are the configuration's other members. */
 export function vrrpPeers(conf: string, { cluster, name }: NodeConfig): string[] {
   const listed = /^\tunicast_peer \{([^}]*)/m.exec(conf)?.[1]?.match(/\S+/g);

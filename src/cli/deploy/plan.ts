@@ -48,6 +48,8 @@ const hostSchema = z.strictObject({
     .describe("The host was added to the running cluster. `holdfast add-host` sets it."),
 });
 
+export const SNAPSHOTS_KEPT = 24;
+
 /** What `install` needs to know besides the node's configuration. */
 export const siteSchema = z.strictObject({
   storage: z
@@ -70,6 +72,13 @@ export const siteSchema = z.strictObject({
     .optional()
     .describe(
       "The IPv4 address for clients that keepalived moves between the hosts, with or without a prefix length; or [a list of them](virtual-ips.md).",
+    ),
+  snapshotsKept: z
+    .int()
+    .min(0)
+    .optional()
+    .describe(
+      `How many [hourly snapshots](../operating/recovery.md#backup) each host keeps: ${SNAPSHOTS_KEPT} if unset. 0 turns the timer off.`,
     ),
 });
 

@@ -6,7 +6,7 @@ import { REMOUNT_UNIT } from "../../fence/mount-point.js";
 import { isWithin } from "../../runtime/is-within.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
-import { ETC, UNITS } from "./bundle.js";
+import { BACKUP_UNITS, ETC, UNITS } from "./bundle.js";
 import { applyAll, type Change, isActive, isEnabled, systemctl } from "./changes.js";
 import { Checksums } from "./checksums.js";
 import { glusterdDropIn } from "./fence-setup.js";
@@ -45,6 +45,8 @@ export async function uninstall(context: CliContext, dryRun: boolean): Promise<n
   const original = hasKeepalived ? originalKeepalived() : undefined;
   const files = fileRemovals(hasKeepalived, original);
   const changes = [
+    // Its service stops with the node.
+    ...stop(BACKUP_UNITS[0]),
     // The node hands its sessions over, and the watchdog tells keepalived of its exit.
     ...stop(NODE_UNIT),
     ...(hasKeepalived ? stop(KEEPALIVED_UNIT, true) : []),

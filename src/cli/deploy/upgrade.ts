@@ -8,6 +8,7 @@ import { consent } from "../ask.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { quoted } from "../../wire/shell.js";
+import { requireContextCluster } from "./identity.js";
 import { unfit } from "./this-host.js";
 
 /** Options of `holdfast upgrade`. */
@@ -43,6 +44,7 @@ const RESUME = "fix that, and run holdfast upgrade again: it skips the hosts tha
 
 /** `holdfast upgrade`. */
 export async function upgrade(context: CliContext, options: UpgradeOptions): Promise<number> {
+  await requireContextCluster(context);
   const target = options.to ?? build;
   const rows = await statusOf(context);
   const isOutage = rows.filter(({ role }) => role !== "learner").length < 3;

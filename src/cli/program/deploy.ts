@@ -19,6 +19,9 @@ program's package, the programs that a host needs, the mount and the bundle.
 A running cluster changes one host at a time, and only while the others are
 healthy. After any trouble, run it again: it skips what is done.`;
 
+const IGNORE_MEMBER = "go on although cluster.yaml lacks this member; repeat for each";
+const REPLACE_CA = "replace another CA, which shuts out every certificate that it has issued";
+
 /** `serve`, `init`, `deploy`, `install`, `uninstall`, `add-host`, `upgrade`. */
 export function addDeploy(program: Command): void {
   addCommand(program, "serve <directory>", {
@@ -134,7 +137,14 @@ export function addDeploy(program: Command): void {
     .option("--overwrite", "also replace files that were edited on a host, keeping each as FILE.old")
     .option("--tune-storage", "also set the Ceph or GlusterFS options for storage on the cluster's own hosts")
     .option("--wait <duration>", "how long a host may take to be healthy", "5m")
-    .option("--force", "go on after 30 s although the cluster is not healthy")
+    .option(
+      "--force",
+      "go on after 30 s although the cluster is not healthy; never at the cost of its quorum",
+    )
+    .option("--ignore-member <name>", IGNORE_MEMBER, collect)
+    .option("--new-cluster", "start an empty cluster, since no host has the data of this directory's")
+    .option("--adopt", "tie this directory to the hosts' cluster, which is not the one that it remembers")
+    .option("--replace-ca", REPLACE_CA)
     .action(
       action<[Omit<DeployOptions, "waitMs"> & { wait: string }]>(async (context, flags) => {
         requireNodeParts();
@@ -150,6 +160,7 @@ export function addDeploy(program: Command): void {
     .option("--dry-run", "only show the changes; as a document with -o json")
     .option("--overwrite", "also replace files that were edited by hand, keeping each as FILE.old")
     .option("--tune-storage", "also set the Ceph or GlusterFS options for storage on the cluster's own hosts")
+    .option("--replace-ca", REPLACE_CA)
     .option("--remount-unit", "without a bundle: only install the unit that mounts the storage again")
     .option("--user <name>", "the service user; created if it does not exist", "holdfast")
     .action(
@@ -186,6 +197,7 @@ export function addDeploy(program: Command): void {
   })
     .option("--client-address <ip>", "its address in a separate network for clients")
     .option("--replace <name>", "first remove this member, which must be stopped")
+    .option("--ignore-member <name>", IGNORE_MEMBER, collect)
     .option("--dir <directory>", "what init or serve wrote (default: that of the context file)")
     .action(
       action<[string, AddHostOptions]>(async (context, host, flags) => {

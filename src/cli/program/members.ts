@@ -1,8 +1,12 @@
 import type { Command } from "commander";
+import type { CliContext } from "../context.js";
 import { action, count } from "./action.js";
 import { addCommand } from "./help.js";
 
-const changes = () => import("../commands/change-members.js");
+async function changes(context: CliContext) {
+  await (await import("../deploy/identity.js")).requireContextCluster(context);
+  return import("../commands/change-members.js");
+}
 
 /** `members` and how the group is changed. */
 export function addMembers(program: Command): void {
@@ -26,7 +30,7 @@ export function addMembers(program: Command): void {
     .option("--http <address>", "address of its metrics and health checks, host:port")
     .action(
       action<[string, { id: string; grpc: string; http?: string }]>(async (context, name, o) =>
-        (await changes()).addMember(context, name, {
+        (await changes(context)).addMember(context, name, {
           id: count(o.id, "--id"),
           grpc: o.grpc,
           http: o.http ?? "",
@@ -42,27 +46,27 @@ export function addMembers(program: Command): void {
     .option("--http <address>", "address of its metrics and health checks, host:port")
     .action(
       action<[string, { grpc?: string; http?: string }]>(async (context, name, o) =>
-        (await changes()).updateMember(context, name, o),
+        (await changes(context)).updateMember(context, name, o),
       ),
     );
   addCommand(group, "promote <name>", {
     does: "Make a learner a voter; rejected while it lags far behind",
     examples: ["holdfast members promote n4"],
     globals: "cluster+output",
-  }).action(action<[string]>(async (context, name) => (await changes()).promoteMember(context, name)));
+  }).action(action<[string]>(async (context, name) => (await changes(context)).promoteMember(context, name)));
   addCommand(group, "demote <name>", {
     does: "Make a voter a learner; rejected if quorum would be lost",
     examples: ["holdfast members demote n4"],
     globals: "cluster+output",
-  }).action(action<[string]>(async (context, name) => (await changes()).demoteMember(context, name)));
+  }).action(action<[string]>(async (context, name) => (await changes(context)).demoteMember(context, name)));
   addCommand(group, "remove <name>", {
     does: "Remove a member; rejected if quorum would be lost",
     examples: ["holdfast members remove n4"],
     globals: "cluster+output",
-  }).action(action<[string]>(async (context, name) => (await changes()).removeMember(context, name)));
+  }).action(action<[string]>(async (context, name) => (await changes(context)).removeMember(context, name)));
   addCommand(group, "replace <name>", {
     does: "Replace a member that has lost its data directory; rejected if it is alive",
     examples: ["holdfast members replace n3"],
     globals: "cluster+output",
-  }).action(action<[string]>(async (context, name) => (await changes()).replaceMember(context, name)));
+  }).action(action<[string]>(async (context, name) => (await changes(context)).replaceMember(context, name)));
 }

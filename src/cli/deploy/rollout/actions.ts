@@ -12,6 +12,7 @@ import type { InstallPreview } from "../install.js";
 import type { Plan } from "../plan.js";
 import { unfit } from "../this-host.js";
 import type { CephAdmin } from "./ceph-admin.js";
+import { asStep } from "./exclusion.js";
 import * as scripts from "./scripts.js";
 import { type HostShell, ScriptFailure, succeed } from "./shell.js";
 import { CEPH_CONF, cephKeyring } from "./survey.js";
@@ -23,6 +24,7 @@ export interface StepOptions {
   readonly cephFs?: string;
   readonly user?: string;
   readonly overwrite?: boolean;
+  readonly replaceCa?: boolean;
   readonly tuneStorage?: boolean;
 }
 
@@ -103,10 +105,17 @@ export class Actions {
       }
       case "install": {
         const { preview } = target;
-        const text = `install the bundle${facts.isRunning ? restartOf(preview) : ", and start the node"}`;
+        const text = `install the bundle${target.hasOtherCa ? " with another CA" : ""}${facts.isRunning ? restartOf(preview) : ", and start the node"}`;
         const details = facts.user === "" || !preview ? [] : [...preview.differences, ...preview.changes];
         return { ...onHost("install the bundle", () => this.#install(target)), text, details };
       }
+      case "peers":
+        return onHost("give keepalived its new peers", () => scripts.writeVrrpPeers(step.conf));
+      case "registerLease":
+        return onHost(
+          "restart the node, so that it keeps its lease during the change",
+          () => scripts.RESTART_NODE,
+        );
       case "restart":
         return onHost("restart the node, which runs with older files", () => scripts.RESTART_NODE);
     }
@@ -137,19 +146,20 @@ export class Actions {
   }
 
   #install({ host, facts }: Target, ...more: string[]): string {
-    const { user = facts.user, overwrite, tuneStorage } = this.options;
+    const { user = facts.user, overwrite, replaceCa, tuneStorage } = this.options;
     const files = this.directory.bundleContent(this.plan, host);
     if (this.#fenceKey !== undefined && !facts.hasFenceKey) files.set(FENCE_KEYRING, this.#fenceKey);
     return scripts.installBundle(files, [
       ...(user === "" ? [] : [`--user=${user}`]),
       ...(overwrite ? ["--overwrite"] : []),
+      ...(replaceCa ? ["--replace-ca"] : []),
       ...(tuneStorage ? ["--tune-storage"] : []),
       ...more,
     ]);
   }
 
   async #run(host: string, task: string, script: string): Promise<void> {
-    const { stderr } = await succeed(this.shellOf(host), task, script);
+    const { stderr } = await succeed(this.shellOf(host), task, asStep(script));
     sayFor(this.context, host, stderr);
   }
 }

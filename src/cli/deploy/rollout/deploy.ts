@@ -3,6 +3,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
+import { askAny } from "../../../admin/ask.js";
 import type { StatusRow } from "../../../admin/status.js";
 import type { NodeConfig } from "../../../node/config.js";
 import { build } from "../../../runtime/version.js";
@@ -13,20 +14,24 @@ import { EXIT } from "../../exit-codes.js";
 import { shown } from "../../local-directory.js";
 import { FENCE_KEYRING } from "../bundle.js";
 import { ClusterDirectory } from "../cluster-directory.js";
-import { hearEachOther, KEEPALIVED_CONF } from "../keepalived.js";
+import { type Identified, identify, type IdentityOptions } from "../identity.js";
+import { hearEachOther, KEEPALIVED_CONF, withPeersOf } from "../keepalived.js";
 import { checkedConfigs, planWarnings } from "../plan-checks.js";
 import { type Plan, type PlannedHost, virtualAddresses } from "../plan.js";
 import { unfit } from "../this-host.js";
 import { LOOK_MS, statusOf } from "../upgrade.js";
 import { type Action, Actions, sayFor, type StepOptions } from "./actions.js";
 import { CephAdmin } from "./ceph-admin.js";
+import { Exclusion } from "./exclusion.js";
+import { checkHosts, hasOtherCa, type HostCheckOptions, namesOf, type Surveyed } from "./host-checks.js";
 import { excusing, roll } from "./roll.js";
+import { JOURNAL_OF_TROUBLE } from "./scripts.js";
 import { type HostShell, localShell, ScriptFailure, sshShell } from "./shell.js";
-import { type Facts, survey } from "./survey.js";
-import { preparation, type Target, type Visit, visitsOf } from "./visits.js";
+import { survey } from "./survey.js";
+import { preparation, stopsNode, type Target, type Visit, visitsOf } from "./visits.js";
 
 /** Options of `holdfast deploy`. */
-export interface DeployOptions extends StepOptions {
+export interface DeployOptions extends StepOptions, IdentityOptions, HostCheckOptions {
   readonly dir?: string;
   readonly host?: readonly string[];
   readonly sshUser: string;
@@ -63,6 +68,15 @@ export async function deploy(context: CliContext, options: DeployOptions): Promi
   }
 }
 
+/** One run: the cluster as its directory describes it, and the ways to reach it. */
+interface Run {
+  readonly context: CliContext;
+  readonly directory: ClusterDirectory;
+  readonly plan: Plan;
+  readonly options: DeployOptions;
+  readonly shellOf: (name: string) => HostShell;
+}
+
 async function deployCluster(
   given: CliContext,
   directory: ClusterDirectory,
@@ -77,24 +91,26 @@ async function deployCluster(
     const host = plan.hosts.find((each) => each.name === name);
     return sshShell(name, `${options.sshUser}@${host?.dnsName ?? host?.address}`);
   };
+  const run = { context, directory, plan, options, shellOf };
   const actions = new Actions(context, directory, plan, shellOf, options);
 
   // One after the other, since ssh may ask about each host's key.
-  const surveyed: [PlannedHost, Facts][] = [];
-  for (const host of hosts) surveyed.push([host, await survey(shellOf(host.name), plan, host)]);
+  const surveyed: Surveyed[] = [];
+  for (const host of hosts) {
+    const config = configs[plan.hosts.indexOf(host)] as NodeConfig;
+    surveyed.push({ host, config, facts: await survey(shellOf(host.name), plan, host, config.data) });
+  }
   const rows = await statusOf(context);
+  const { uid, members } = await identify(context, directory, plan, rows, options);
+  checkHosts(directory, plan, surveyed, uid !== "", options);
+  const unregistered = await unregisteredLeases(context, surveyed, rows);
   const targets: Target[] = [];
-  for (const [host, facts] of surveyed) {
-    const target = targetOf(
-      directory,
-      plan,
-      host,
-      configs[plan.hosts.indexOf(host)] as NodeConfig,
-      facts,
-      rows,
-    );
+  for (const each of surveyed) {
+    const target = targetOf(directory, plan, each, rows, unregistered);
     const canPreview =
-      facts.build === build && preparation(plan, target).length === 0 && directory.hasCertificate(host);
+      each.facts.build === build &&
+      preparation(plan, target).length === 0 &&
+      directory.hasCertificate(each.host);
     targets.push(canPreview ? { ...target, preview: await actions.preview(target) } : target);
   }
   if (hosts.length < plan.hosts.length && targets.some(({ changesVrrp }) => changesVrrp))
@@ -110,13 +126,23 @@ async function deployCluster(
   );
 
   if (visits.length === 0) {
+    if (!options.dryRun && uid !== "") {
+      directory.remember(uid);
+      directory.saveContext(plan);
+    }
     const unhealthy = targets.filter(({ node }) => !node?.isHealthy).map(({ host }) => host);
     if (unhealthy.length > 0)
       context.say(`warning: not healthy: ${namesOf(unhealthy)}. Next: holdfast status`);
     context.out(`${namesOf(hosts)}: as ${shown(directory.planFile)} says. Nothing to change.`);
     return EXIT.ok;
   }
-  context.out(planText(directory, targets, planned, admin, rows));
+  const isSmall = plan.hosts.length < 3 && votersOf(members).length < 3;
+  context.out(planText(directory, targets, planned, admin, isSmall));
+  if (targets.some((target) => target.hasOtherCa && target.facts.isRunning) && visits.some(stopsNode))
+    throw unfit(
+      "under another CA, deploy cannot see whether a node may restart",
+      "use the hosts' own build, and edit cluster.yaml until the plan restarts no node",
+    );
   const edited = targets.filter(({ preview }) => preview?.needsOverwrite && !options.overwrite);
   if (options.dryRun) {
     context.out(`Nothing was changed.${edited.length > 0 ? " This needs --overwrite." : ""}`);
@@ -129,37 +155,114 @@ async function deployCluster(
     );
   await consent("Make these changes?", options.yes ?? false);
 
-  directory.save(plan);
-  for (const warning of hosts.flatMap((host) => directory.updateBundle(plan, host))) context.say(warning);
-  // With the operator's certificate that was renewed just now.
-  const cluster = directory.connect(given, plan);
-  const roller = {
-    status: () => statusOf(cluster),
-    async visit(visit: Visit) {
-      for (const action of planned.get(visit) ?? []) {
-        context.out(`${visit.target.host.name}: ${printable(action.text)}`);
-        await action.apply();
-      }
-    },
-    say: (text: string) => context.out(text),
-    pause: () => sleep(LOOK_MS),
-  };
-  const leases = new Map(
-    surveyed.flatMap(([{ name }, { leaseMs }]) => (leaseMs === null ? [] : [[name, leaseMs]])),
-  );
-  await roll(roller, visits, {
-    build,
-    looksMax: options.waitMs / LOOK_MS,
-    force: options.force ?? false,
-    leases,
-  });
+  const exclusion = new Exclusion();
+  try {
+    await lockHosts(run, exclusion, surveyed, rows);
+    const isNew = options.newCluster && !surveyed.some(({ facts }) => facts.hasData);
+    if (uid !== "" || isNew) directory.remember(uid);
+    directory.save(plan);
+    for (const warning of hosts.flatMap((host) => directory.updateBundle(plan, host))) context.say(warning);
+    // With the operator's certificate that was renewed just now.
+    await apply({ ...run, context: directory.connect(given, plan) }, planned, exclusion, uid !== "");
+  } finally {
+    exclusion.release();
+  }
   const next =
     virtualAddresses(plan).length > 1 && !configs[0]?.balanceVirtualIps ? "addresses balance" : "status";
   context.out(`${namesOf(hosts)}: as ${shown(directory.planFile)} says. Next: holdfast ${next}`);
   return EXIT.ok;
 }
 
-const namesOf = (hosts: readonly PlannedHost[]) => hosts.map(({ name }) => name).join(", ");
+/** Locks the hosts that change, and those whose nodes respond: a run with another `--host` counts on the same votes. */
+async function lockHosts(
+  { context, plan, shellOf }: Run,
+  exclusion: Exclusion,
+  surveyed: readonly Surveyed[],
+  rows: readonly StatusRow[],
+): Promise<void> {
+  for (const { name } of plan.hosts)
+    if (surveyed.some(({ host }) => host.name === name)) await exclusion.lock(shellOf(name));
+    else if (rows.some(({ node, error }) => node === name && error === null))
+      await exclusion.lock(shellOf(name)).catch((error: unknown) => {
+        if (!(error instanceof ScriptFailure)) throw error;
+        context.say(`warning: ${name} cannot be locked against other runs over SSH`);
+      });
+  for (const { host, config, facts } of surveyed) {
+    const now = await survey(shellOf(host.name), plan, host, config.data);
+    const isSame = isDeepStrictEqual([now.build, now.ca, now.config], [facts.build, facts.ca, facts.config]);
+    if (!isSame || (now.isRunning && !facts.isRunning))
+      throw unfit(`${host.name} has changed since the plan was made`, "run holdfast deploy again");
+  }
+}
+
+async function apply(
+  { context, directory, plan, options, shellOf }: Run,
+  planned: ReadonlyMap<Visit, readonly Action[]>,
+  exclusion: Exclusion,
+  wasIdentified: boolean,
+): Promise<void> {
+  const recognize = async () => {
+    const cluster = await identify(context, directory, plan, await statusOf(context), options);
+    if (cluster.uid !== "") directory.remember(cluster.uid);
+    return cluster;
+  };
+  // The nodes may have rejected an operator's certificate that had expired.
+  if (!wasIdentified) await recognize();
+  let last = "";
+  const roller = {
+    status: () => statusOf(context),
+    voters: async () => votersOf((await recognize()).members),
+    async visit(visit: Visit) {
+      last = visit.target.host.name;
+      for (const action of planned.get(visit) ?? []) {
+        exclusion.assertHeld();
+        context.out(`${last}: ${printable(action.text)}`);
+        await action.apply();
+      }
+    },
+    say: (text: string) => context.out(text),
+    pause: () => sleep(LOOK_MS),
+  };
+  const [looksMax, force] = [options.waitMs / LOOK_MS, options.force ?? false];
+  try {
+    await roll(roller, [...planned.keys()], { build, looksMax, force, isSmall: plan.hosts.length < 3 });
+  } catch (error) {
+    if (last !== "" && !(error instanceof ScriptFailure))
+      sayFor(context, last, (await shellOf(last).run(JOURNAL_OF_TROUBLE)).stdout);
+    throw error;
+  }
+  await recognize();
+}
+
+const votersOf = (members: Identified["members"]): string[] =>
+  members.flatMap(({ name, learner }) => (learner ? [] : (name ?? "")));
+
+/**
+ * The nodes that would lose their lease to the plan's shorter one. A node that has registered below cluster version 14 has no lease
+ * in its record, and gets none that is longer than the setting of the other nodes.
+ */
+async function unregisteredLeases(
+  context: CliContext,
+  surveyed: readonly Surveyed[],
+  rows: readonly StatusRow[],
+): Promise<string[]> {
+  const shortens = ({ config, facts }: Surveyed) =>
+    config.options.leaseMs < (facts.config?.options.leaseMs ?? 0);
+  const responding = rows.filter(({ error }) => error === null);
+  if (!surveyed.some(shortens) || responding.length === 0) return [];
+  const endpoints = responding.map(({ address }) => address);
+  const { nodes } = await askAny({ ...context, endpoints }, "ListNodes", { stale: true });
+  const names = responding
+    .map(({ node }) => node)
+    .filter((node) => nodes.some(({ name, leaseMs }) => name === node && !leaseMs));
+  const left = names.find((name) => !surveyed.some(({ host }) => host.name === name));
+  if (left !== undefined)
+    throw unfit(
+      `${left} has to restart before any node gets a shorter lease`,
+      "leave --host out, or restart it",
+    );
+  return names;
+}
 
 function chosenHosts({ hosts }: Plan, names: readonly string[] | undefined): PlannedHost[] {
   const all = hosts.map(({ name }) => name);
@@ -172,10 +275,9 @@ function chosenHosts({ hosts }: Plan, names: readonly string[] | undefined): Pla
 function targetOf(
   directory: ClusterDirectory,
   plan: Plan,
-  host: PlannedHost,
-  config: NodeConfig,
-  facts: Facts,
+  { host, config, facts }: Surveyed,
   rows: readonly StatusRow[],
+  unregistered: readonly string[],
 ): Target {
   const row = rows.find(({ node }) => node === host.name);
   // A cluster with a leader knows all its members, also those that are down.
@@ -198,11 +300,15 @@ function targetOf(
     ...(responds && {
       node: {
         isLeader: row.role === "leader",
+        isLearner: row.role === "learner",
         isHealthy: excusing(row).health === "ok",
         needsRestart:
           row.build !== facts.build || row.conditions.some(({ code }) => code === "RESTART_NEEDED"),
       },
     }),
+    mustRegisterLease: unregistered.includes(host.name),
+    hasOtherCa: hasOtherCa(facts, directory),
+    withPeers: withPeersOf(facts.keepalivedConf, String(keepalivedConf ?? "")),
     bundleHasFenceKey: existsSync(join(directory.bundleOf(host), FENCE_KEYRING)),
     needsCertificate: directory.needsCertificate(plan, host),
     changesVrrp:
@@ -230,12 +336,11 @@ function planText(
   targets: readonly Target[],
   planned: ReadonlyMap<Visit, readonly Action[]>,
   admin: CephAdmin | undefined,
-  rows: readonly StatusRow[],
+  hasFewVoters: boolean,
 ): string {
   const visits = [...planned.keys()];
   const unchanged = targets.filter((target) => !visits.some((visit) => visit.target === target));
   const isRolling = visits.some((visit) => visit.isRolling);
-  const hasFewVoters = rows.filter(({ role }) => role !== "learner").length < 3;
   // Hosts that follow each other with the same steps share their lines.
   const groups: { hosts: string[]; steps: string[] }[] = [];
   for (const [{ target }, actions] of planned) {
@@ -250,9 +355,12 @@ function planText(
     `The plan for ${shown(directory.planFile)}, with Holdfast ${build}:`,
     ...groups.flatMap(({ hosts, steps }) => [`On ${hosts.join(", then ")}:`, ...steps]),
     ...(unchanged.length > 0 ? [`No change on ${namesOf(unchanged.map(({ host }) => host))}.`] : []),
+    ...(targets.some((target) => target.hasOtherCa)
+      ? ["Every operator and program with a certificate of the hosts' present CA is shut out."]
+      : []),
     ...(admin ? [`Ceph's admin key is used on ${admin.shell.name}, and stays there.`] : []),
     ...(isRolling ? ["A running host changes only while the others are healthy."] : []),
-    ...(isRolling && hasFewVoters
+    ...(visits.some(stopsNode) && hasFewVoters
       ? ["With fewer than three voters, each restart interrupts the clients."]
       : []),
   ];

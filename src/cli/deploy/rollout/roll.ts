@@ -3,13 +3,15 @@ import type { StatusRow } from "../../../admin/status.js";
 import type { ConditionCode } from "../../../wire/conditions.js";
 import { unfit } from "../this-host.js";
 import { FIRST_LOOKS, type NodeRow, problemOf, untilHealthy, watcher } from "../upgrade.js";
-import type { Visit } from "./visits.js";
+import { stopsNode, type Visit } from "./visits.js";
 
-export type Row = NodeRow & Pick<StatusRow, "conditions">;
+export type Row = NodeRow & Pick<StatusRow, "conditions" | "leader">;
 
 /** What a rollout sees and does. */
 export interface Roller {
   status(): Promise<readonly Row[]>;
+  /** By the cluster's own list; empty if no node responds. */
+  voters(): Promise<readonly string[]>;
   visit(visit: Visit): Promise<void>;
   say(text: string): void;
   /** Between two looks. */
@@ -22,37 +24,50 @@ export interface RollOptions {
   readonly looksMax: number;
   /** Trouble with the cluster's health is only a warning. */
   readonly force: boolean;
-  /** The lease in each host's configuration. */
-  readonly leases: ReadonlyMap<string, number>;
+  /** The plan has fewer than three hosts, so no restart can keep the quorum. */
+  readonly isSmall: boolean;
 }
 
-/** The first is what a renewal cures. The second lasts from a change of a share until its last node has restarted. */
+/** These conditions do not stop a rollout: it cures the first, and causes the second until its last node has restarted. */
 const EXPECTED: readonly ConditionCode[] = ["CERTIFICATE_EXPIRING", "SHARE_SETTINGS_CONFLICT"];
 /** A wait that lasts so many looks says what it waits for. */
 const LONG_WAIT = 15;
 
 const RESUME = "fix that, and run holdfast deploy again. If this very change is the cure, add --force";
 
-/** The row of a node whose only errors are `excused` counts as healthy. */
-export function excusing(row: Row, excused: readonly ConditionCode[] = EXPECTED): Row {
+/** The row of a node whose only errors are expected counts as healthy. */
+export function excusing(row: Row): Row {
   const errors = row.conditions.filter(({ severity }) => severity === "error" || severity === "critical");
-  const isExcused = errors.length > 0 && errors.every(({ code }) => excused.includes(code));
+  const isExcused = errors.length > 0 && errors.every(({ code }) => EXPECTED.includes(code));
   return isExcused && row.health === "degraded" ? { ...row, health: "ok" } : row;
+}
+
+/** Throws if the cluster would lose its quorum without the node. No flag overrides that. */
+function requireMajority(
+  name: string,
+  voters: readonly string[],
+  rows: readonly Row[],
+  { force, isSmall }: RollOptions,
+): void {
+  const responding = rows.filter(({ node, error }) => voters.includes(node) && error === null);
+  const following = responding.filter(({ leader }) => leader !== "").map(({ node }) => node);
+  const takesNothing = !responding.some(({ node }) => node === name) || (force && following.length === 0);
+  if (takesNothing || (isSmall && voters.length < 3)) return;
+  const others = following.filter((node) => node !== name);
+  if (others.length > voters.length / 2) return;
+  throw unfit(
+    `deploy has stopped: without ${name}, only ${others.length} of the voters ${voters.join(", ")} would work, which is no majority`,
+    "first start or replace the voters that are missing, and deploy new hosts without a change that restarts the others",
+  );
 }
 
 /** Throws at the first sign of trouble, before another host is touched. */
 export async function roll(roller: Roller, visits: readonly Visit[], options: RollOptions): Promise<void> {
   const stopped = (why: string) => unfit(options.force ? why : `deploy has stopped: ${why}`, RESUME);
-  const leases = new Map(options.leases);
   const nameOf = ({ target }: Visit) => target.host.name;
   const unstarted = new Set(visits.filter(({ target }) => !target.facts.isRunning).map(nameOf));
-  const judged = (row: Row) => {
-    // A node gets no longer lease than the others grant, until they follow.
-    const awaitsOthers = (leases.get(row.node) ?? 0) > Math.min(...leases.values());
-    return excusing(row, awaitsOthers ? [...EXPECTED, "LEASE_NOT_HELD"] : EXPECTED);
-  };
   const observer = {
-    status: async () => (await roller.status()).filter(({ node }) => !unstarted.has(node)).map(judged),
+    status: async () => (await roller.status()).filter(({ node }) => !unstarted.has(node)).map(excusing),
     pause: () => roller.pause(),
   };
   const wait = async (looksMax: number, waitsFor: (rows: readonly NodeRow[]) => string) => {
@@ -82,10 +97,9 @@ export async function roll(roller: Roller, visits: readonly Visit[], options: Ro
         (await wait(i === 0 ? FIRST_LOOKS : options.looksMax, (rows) =>
           firstProblem(rows.filter(({ node }) => node !== name)),
         )));
+    if (stopsNode(visit)) requireMajority(name, await roller.voters(), await roller.status(), options);
     await roller.visit(visit);
     unstarted.delete(name);
-    if (visit.steps.some(({ kind }) => kind === "install"))
-      leases.set(name, visit.target.config.options.leaseMs);
     healthy = before && (await wait(options.looksMax, watcher(before, name, options.build, stopped)));
     if (healthy?.every((row) => problemOf(row) === "")) roller.say(`${name}: healthy`);
   }

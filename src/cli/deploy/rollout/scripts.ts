@@ -1,6 +1,7 @@
 /** The scripts that change a host. They are the manual's steps by hand; `holdfast install` does the rest. */
 import { posix } from "node:path";
-import { UNITS } from "../bundle.js";
+import { JOURNAL, UNITS } from "../bundle.js";
+import { CHECKSUMS, KEEPALIVED, KEEPALIVED_UNIT } from "../installed-files.js";
 import { PACKAGE_DIRECTORY, PACKAGE_FILE, word, writeTo } from "./shell.js";
 
 const [NODE_UNIT, WATCHDOG_UNIT] = UNITS;
@@ -19,6 +20,23 @@ const UPDATE = "apt update || true";
 export const installPrograms = (packages: readonly string[]): string =>
   [APT, UPDATE, `apt install ${packages.map(word).join(" ")}`].join("\n");
 
+/**
+ * Defines `blockers`, which prints the processes for which the package would reject its upgrade once the units have stopped. A node
+ * that systemd does not know by its control group is known by its command line, and so are its children.
+ */
+export const BLOCKERS = `blockers() {
+  runtime=/usr/lib/holdfast/node
+  for exe in $(find /proc/[0-9]*/exe -maxdepth 0 -lname $runtime 2>/dev/null); do
+    process=\${exe%/exe}
+    [ "$exe" -ef $runtime ] || continue
+    ! grep -qsE '/holdfast(-companion|-backup)?[.]service$' $process/cgroup || continue
+    parent=/proc/$(sed -n 's/^PPid:\\s*//p' $process/status 2>/dev/null || true)
+    ! cat $process/cmdline $parent/cmdline 2>/dev/null | tr '\\0' ' ' | grep -qE 'holdfast[.]js node --config /etc/|holdfast-companion[.]js ' || continue
+    # The later arguments may be passwords.
+    echo "process \${process#/proc/} ($(tr '\\0' '\\n' <$process/cmdline | sed -n '2s|.*/||; 2,3p' | paste -s -d ' '))"
+  done
+}`;
+
 /** Installs the package that was copied. The node stops only once apt has all it needs, and runs again however apt ends. */
 export function installPackage(build: string, isRunning: boolean): string {
   const fetch = `apt install --reinstall --download-only ${PACKAGE_FILE}`;
@@ -31,6 +49,10 @@ if [ "$id" != ${word(build.replace(/.*\+/, ""))} ]; then
   exit 1
 fi
 ${fetch} 2>/dev/null || { ${UPDATE}; ${fetch}; }
+${BLOCKERS}
+[ -z "$(blockers)" ] || sleep 5
+found=$(blockers)
+[ -z "$found" ] || { echo "$found runs from the package, which blocks its upgrade. Next: let it end" >&2; exit 1; }
 ${isRunning ? `trap '${clean}; systemctl start ${NODE_UNIT} ${WATCHDOG_UNIT}' EXIT` : ""}
 for unit in ${NODE_UNIT} ${WATCHDOG_UNIT}; do [ ! -e /etc/systemd/system/$unit ] || systemctl stop $unit; done
 apt install --reinstall ${PACKAGE_FILE}`;
@@ -76,6 +98,15 @@ export function installBundle(files: ReadonlyMap<string, string | Buffer>, flags
     `printf '%s\\n' "$output"`,
   ].join("\n");
 }
+
+/** The file stays one that `install` has written, if it was. */
+export const writeVrrpPeers = (conf: string): string => `was=$(sha256sum ${KEEPALIVED})
+${writeFile(KEEPALIVED, `${conf}\n`, "644")}
+! grep -qxF "$was" ${CHECKSUMS} || sha256sum ${KEEPALIVED} >>${CHECKSUMS}
+! systemctl is-active --quiet ${KEEPALIVED_UNIT} || systemctl reload ${KEEPALIVED_UNIT}`;
+
+/** Prints nothing about a node that has run without a break since its start. */
+export const JOURNAL_OF_TROUBLE = `systemctl is-active --quiet ${NODE_UNIT} && [ "$(systemctl show --value --property=NRestarts ${NODE_UNIT})" = 0 ] || ${JOURNAL.join(" ")}`;
 
 export const RESTART_NODE = `systemctl restart ${NODE_UNIT}`;
 export const STOP_KEEPALIVED = "systemctl stop keepalived.service";

@@ -1,5 +1,5 @@
 /** Runs scripts on other machines, through the system's `ssh`. A script travels on standard input, so no command line has its words. */
-import { spawn } from "node:child_process";
+import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { closeSync, openSync } from "node:fs";
 import { unfit } from "../this-host.js";
 
@@ -22,6 +22,8 @@ export interface Shell {
 export interface HostShell extends Shell {
   /** Copies a file of this machine to PACKAGE_FILE. */
   sendPackage(file: string): Promise<Outcome>;
+  /** Starts a script that reads its standard input. The script is in a command line, so it must hold no secret. */
+  start(script: string): ChildProcessWithoutNullStreams;
 }
 
 export const PACKAGE_DIRECTORY = "/var/cache/holdfast";
@@ -66,6 +68,7 @@ export function sshShell(name: string, login: string): HostShell {
   return {
     name,
     run: (script) => runScript(ssh("sh -s"), script),
+    start: (script) => spawn("ssh", ssh(`sh -c ${word(script)}`).slice(1)),
     async sendPackage(file) {
       const fd = openSync(file, "r");
       const receive = `sh -c 'umask 022 && mkdir -p ${PACKAGE_DIRECTORY} && cat >${PACKAGE_FILE}'`;

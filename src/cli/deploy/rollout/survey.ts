@@ -1,10 +1,12 @@
 /** What `deploy` finds on a host, before it changes anything. */
 import { parse } from "yaml";
 import { checkConfig, type NodeConfig } from "../../../node/config.js";
-import { ETC, FENCE_KEYRING, UNITS } from "../bundle.js";
+import { ETC, FENCE_KEYRING, TLS, UNITS } from "../bundle.js";
 import { CONFIG, KEEPALIVED, unitFile } from "../installed-files.js";
 import type { Plan, PlannedHost } from "../plan.js";
 import { lineOf } from "../template.js";
+import { AWAIT_STEP } from "./exclusion.js";
+import { BLOCKERS } from "./scripts.js";
 import { type Shell, succeed, word } from "./shell.js";
 
 export interface Facts {
@@ -20,7 +22,13 @@ export interface Facts {
   readonly user: string;
   readonly isRunning: boolean;
   /** Null without a configuration that this program understands. */
-  readonly leaseMs: number | null;
+  readonly config: NodeConfig | null;
+  /** The CA's certificate; empty without one. */
+  readonly ca: string;
+  /** Its data directory is that of a node. */
+  readonly hasData: boolean;
+  /** The processes that would block an upgrade of the package, in words. */
+  readonly blockers: readonly string[];
   readonly keepalivedConf: string;
   readonly isMounted: boolean;
   readonly isInFstab: boolean;
@@ -45,11 +53,13 @@ export const CEPH_CONF = "/etc/ceph/ceph.conf";
 export const cephKeyring = ({ name }: PlannedHost): string => `/etc/ceph/ceph.client.${name}.keyring`;
 
 /** The mount table is read as text, since a look at the storage itself may hang. */
-const surveyScript = (host: PlannedHost) => `
+const surveyScript = (host: PlannedHost, data: string) => `
+${BLOCKERS}
 fact() { name=$1; shift; printf '%s\\0%s\\0' "$name" "$("$@" 2>/dev/null)"; }
 holds() { name=$1; shift; ! "$@" >/dev/null 2>&1 || printf '%s\\0yes\\0' "$name"; }
 [ "$(id -u)" = 0 ] || { echo "the login is not root's" >&2; exit 1; }
 [ -d /run/systemd/system ] || { echo "this host does not run systemd" >&2; exit 1; }
+${AWAIT_STEP}
 fact build holdfast --version
 holds packaged test -x /usr/lib/holdfast/node
 ! command -v apt-get >/dev/null || fact architecture dpkg --print-architecture
@@ -57,6 +67,9 @@ for program in ${Object.values(PROGRAMS).join(" ")}; do holds "has $program" com
 fact unit cat ${unitFile(UNITS[0])}
 holds running systemctl is-active --quiet ${UNITS[0]}
 fact config cat ${CONFIG}
+fact ca cat ${ETC}/${TLS.ca}
+holds data test -d ${word(data)}/db
+fact blockers blockers
 fact keepalivedConf cat ${KEEPALIVED}
 fact mounts findmnt --list --json --output=TARGET,FSTYPE
 fact fstab findmnt --fstab --list --json --output=TARGET,FSTYPE
@@ -64,8 +77,8 @@ holds cephConf test -e ${CEPH_CONF}
 holds cephKey test -e ${word(cephKeyring(host))}
 holds fenceKey test -e ${ETC}/${FENCE_KEYRING}`;
 
-export async function survey(shell: Shell, plan: Plan, host: PlannedHost): Promise<Facts> {
-  const script = `point=${word(plan.mount)}${surveyScript(host)}\nfact point timeout 10 realpath -m -- "$point"`;
+export async function survey(shell: Shell, plan: Plan, host: PlannedHost, data: string): Promise<Facts> {
+  const script = `point=${word(plan.mount)}${surveyScript(host, data)}\nfact point timeout 10 realpath -m -- "$point"`;
   const { stdout } = await succeed(shell, "look at the host over SSH", script);
   const found = new Map([...stdout.matchAll(/([^\0]*)\0([^\0]*)\0/g)].map(([, name, text]) => [name, text]));
   const text = (name: string) => found.get(name) ?? "";
@@ -77,7 +90,10 @@ export async function survey(shell: Shell, plan: Plan, host: PlannedHost): Promi
     missing: Object.entries(PROGRAMS).flatMap(([name, program]) => (found.has(`has ${program}`) ? [] : name)),
     user: lineOf(text("unit"), "User=") ?? "",
     isRunning: found.has("running"),
-    leaseMs: configIn(text("config"))?.options.leaseMs ?? null,
+    config: configIn(text("config")) ?? null,
+    ca: text("ca").trim(),
+    hasData: found.has("data"),
+    blockers: text("blockers").split("\n").filter(Boolean),
     keepalivedConf: text("keepalivedConf"),
     isMounted: hasStorage("mounts"),
     isInFstab: hasStorage("fstab"),

@@ -10,7 +10,8 @@ import type { DebianPackage, Facts } from "./survey.js";
 export type Step =
   | { readonly kind: "programs"; readonly packages: readonly string[] }
   | { readonly kind: "package" | "cephConf" | "cephKey" | "fstab" | "mount" | "fenceKey" }
-  | { readonly kind: "certificate" | "install" | "restart" }
+  | { readonly kind: "certificate" | "install" | "restart" | "registerLease" }
+  | { readonly kind: "peers"; readonly conf: string }
   | { readonly kind: "stopKeepalived"; readonly hosts: readonly string[] };
 
 /** A host as `cluster.yaml` wants it, and as it is. */
@@ -19,7 +20,17 @@ export interface Target {
   readonly config: NodeConfig;
   readonly facts: Facts;
   /** What its node says; absent if that does not respond. */
-  readonly node?: { readonly isLeader: boolean; readonly isHealthy: boolean; readonly needsRestart: boolean };
+  readonly node?: {
+    readonly isLeader: boolean;
+    readonly isLearner: boolean;
+    readonly isHealthy: boolean;
+    readonly needsRestart: boolean;
+  };
+  /** The cluster has no record of its node's lease, and the plan shortens a lease. */
+  readonly mustRegisterLease: boolean;
+  readonly hasOtherCa: boolean;
+  /** Its present keepalived.conf with the plan's peers. */
+  readonly withPeers: string;
   readonly bundleHasFenceKey: boolean;
   readonly needsCertificate: boolean;
   /** With its new keepalived.conf, it would not hear hosts that have the old one. */
@@ -36,8 +47,10 @@ export interface Visit {
   readonly isRolling: boolean;
 }
 
-const step = (kind: Exclude<Step["kind"], "programs" | "stopKeepalived">, isNeeded = true): Step[] =>
-  isNeeded ? [{ kind }] : [];
+const step = (
+  kind: Exclude<Step["kind"], "programs" | "stopKeepalived" | "peers">,
+  isNeeded = true,
+): Step[] => (isNeeded ? [{ kind }] : []);
 
 /** Ceph's mount helper hands the mount point to a shell, unquoted. */
 const PLAIN_PATH = /^[\w./@+-]+$/;
@@ -84,16 +97,20 @@ export function preparation(plan: Plan, { host, config, facts, bundleHasFenceKey
 /**
  * All visits, in their order:
  * 1. Members whose nodes are stopped or not installed. Starting them takes nothing from the cluster.
- * 2. The upgrade of the running nodes. It comes before any new setting, which an older node may not know.
- * 3. The bundles of the running nodes.
- * 4. Hosts that join. The others must know them first, or they would take the virtual IP too.
+ * 2. Hosts that join, since a restart may need their votes. The others get them as VRRP peers first, or they would take the
+ *    virtual IP too. If the others need new VRRP settings to hear them, they join last.
+ * 3. The upgrade of the running nodes. It comes before any new setting, which an older node may not know.
+ * 4. The bundles of the running nodes.
  */
 export function visitsOf(plan: Plan, targets: readonly Target[], build: string): Visit[] {
   for (const target of targets) checkProgram(target, build);
   const isNew = ({ host, facts }: Target) => host.join === true && facts.user === "";
   const stopped = targets.filter(({ facts }) => !facts.isRunning);
-  // A node that is unhealthy may need this very change. The leader goes last, so that leadership moves once.
-  const rank = ({ node }: Target) => (node?.isHealthy !== true ? 0 : node.isLeader ? 2 : 1);
+  const joining = stopped.filter(isNew);
+  const joinsLast = joining.length > 0 && targets.some(({ changesVrrp }) => changesVrrp);
+  // A learner may get its vote, and a node that is unhealthy may need this very change. The leader goes last, so that leadership moves once.
+  const rank = ({ node }: Target) =>
+    node?.isLearner ? -1 : node?.isHealthy !== true ? 0 : node.isLeader ? 2 : 1;
   const running = targets.filter(({ facts }) => facts.isRunning).sort((a, b) => rank(a) - rank(b));
   const start = (target: Target): Visit => ({
     target,
@@ -109,23 +126,38 @@ export function visitsOf(plan: Plan, targets: readonly Target[], build: string):
     const restarts = facts.build === build && node?.needsRestart === true && preview?.restartsNode === false;
     // A node whose certificate has expired is unhealthy until it has the new one, and takes that up without a restart.
     const onlyRenews = preview?.files.every((path) => path === `${ETC}/${TLS.cert}`) && !preview.restartsNode;
+    // No node is healthy while hosts have yet to join, and none responds under another CA.
+    const isBlind = joinsLast || targets.some(({ hasOtherCa }) => hasOtherCa);
     return {
       target,
       steps: [...preparation(plan, target), ...bundleSteps(target), ...step("restart", restarts)],
-      isRolling: restarts || !onlyRenews,
+      isRolling: restarts || !(onlyRenews || (isBlind && preview?.restartsNode === false)),
     };
+  };
+  const rolling = (kind: "package" | "registerLease", isNeeded: (target: Target) => boolean) =>
+    running.map((target) => ({ target, steps: step(kind, isNeeded(target)), isRolling: true }));
+  const peers = (target: Target): Visit => {
+    const isNeeded = joining.length > 0 && target.withPeers !== target.facts.keepalivedConf;
+    return { target, steps: isNeeded ? [{ kind: "peers", conf: target.withPeers }] : [], isRolling: false };
   };
   const visits = [
     ...stopped.filter((target) => !isNew(target)).map(start),
-    ...running.map((target) => ({
-      target,
-      steps: step("package", target.facts.build !== build),
-      isRolling: true,
-    })),
+    ...(joinsLast ? [] : [...running.map(peers), ...joining.map(start)]),
+    ...rolling("package", ({ facts }) => facts.build !== build),
+    ...rolling("registerLease", ({ mustRegisterLease }) => mustRegisterLease),
     ...running.map(configure),
-    ...stopped.filter(isNew).map(start),
+    ...(joinsLast ? joining.map(start) : []),
   ];
   return withOneKeepalived(visits.filter(({ steps }) => steps.length > 0));
+}
+
+/** Whether a visit may take a running node down. */
+export function stopsNode({ target, steps }: Visit): boolean {
+  const stops = ({ kind }: Step) =>
+    kind === "install"
+      ? target.preview?.restartsNode !== false
+      : ["package", "restart", "registerLease"].includes(kind);
+  return target.facts.isRunning && steps.some(stops);
 }
 
 function bundleSteps({ needsCertificate, preview }: Target): Step[] {
@@ -162,6 +194,11 @@ function checkProgram({ host, facts }: Target, build: string): void {
     throw unfit(
       `${host.name} has Holdfast ${facts.build}, and not from the Debian package`,
       `bring it to ${build} by hand, as in docs/operating/upgrades.md`,
+    );
+  if (facts.blockers.length > 0)
+    throw unfit(
+      `on ${host.name}, ${facts.blockers.join(", ")} runs from the package, which blocks its upgrade`,
+      "let it end, and run holdfast deploy again",
     );
   if (facts.architecture === "")
     throw unfit(

@@ -1,0 +1,34 @@
+/** The timer by which each host saves a snapshot of the cluster's state every hour. */
+import { existsSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { BACKUP_RESULT } from "../../node/backup-result.js";
+import type { NodeConfig } from "../../node/config.js";
+import { BACKUP_UNITS, DATA } from "./bundle.js";
+import { type Account, type Change, service } from "./changes.js";
+import { type InstalledFile, unitFile } from "./installed-files.js";
+import { type Site, SNAPSHOTS_KEPT } from "./plan.js";
+import { template, unitWord, withLine } from "./template.js";
+import { turnOff, unitFor } from "./units.js";
+
+const [TIMER, SERVICE] = BACKUP_UNITS;
+
+/** The service asks the host's own node, so it stays the same when members come or go. */
+export function backupFiles(config: NodeConfig, site: Site, account: Account): InstalledFile[] {
+  const { snapshotsKept = SNAPSHOTS_KEPT } = site;
+  if (snapshotsKept === 0) return [];
+  const unit = withLine(template(SERVICE), "Environment=HOLDFAST_ENDPOINTS=", config.advertise.grpc)
+    .replace(/--keep \d+/, `--keep ${snapshotsKept}`)
+    .replace(`${DATA}/${BACKUP_RESULT}`, () => unitWord(join(config.data, BACKUP_RESULT)));
+  return [
+    { path: unitFile(SERVICE), content: unitFor(unit, account) },
+    { path: unitFile(TIMER), content: template(TIMER) },
+  ].map((file) => ({ ...file, mode: 0o644, isShown: true }));
+}
+
+export function backupTimer(config: NodeConfig, site: Site, writes: (path: string) => boolean): Change[] {
+  if (site.snapshotsKept !== 0) return service(TIMER, writes(unitFile(TIMER)));
+  // The node would report the backup as overdue.
+  const result = join(config.data, BACKUP_RESULT);
+  const forget = { text: `remove ${result}`, apply: () => rmSync(result) };
+  return [...turnOff(TIMER), ...(existsSync(result) ? [forget] : [])];
+}

@@ -1,0 +1,62 @@
+/** What the survey may find that stops `deploy` before it changes any host. It only computes. */
+import type { NodeConfig } from "../../../node/config.js";
+import { shown } from "../../local-directory.js";
+import type { ClusterDirectory } from "../cluster-directory.js";
+import { requireListed, short, WHICH_CLUSTER } from "../identity.js";
+import type { Plan, PlannedHost } from "../plan.js";
+import { unfit } from "../this-host.js";
+import type { Facts } from "./survey.js";
+
+export interface Surveyed {
+  readonly host: PlannedHost;
+  /** As the plan wants it. */
+  readonly config: NodeConfig;
+  readonly facts: Facts;
+}
+
+export interface HostCheckOptions {
+  readonly replaceCa?: boolean;
+  readonly newCluster?: boolean;
+  readonly ignoreMember?: readonly string[];
+}
+
+type Directory = Pick<ClusterDirectory, "path" | "planFile" | "clusterUid" | "ca">;
+
+export const namesOf = (hosts: readonly PlannedHost[]): string => hosts.map(({ name }) => name).join(", ");
+
+export const hasOtherCa = ({ ca }: Facts, directory: Pick<Directory, "ca">): boolean =>
+  ca !== "" && ca !== directory.ca;
+
+/** `isReached`: a node has responded with the cluster's uid. */
+export function checkHosts(
+  directory: Directory,
+  plan: Plan,
+  surveyed: readonly Surveyed[],
+  isReached: boolean,
+  options: HostCheckOptions,
+): void {
+  const foreign = surveyed.filter(({ facts }) => hasOtherCa(facts, directory)).map(({ host }) => host);
+  if (foreign.length > 0 && !options.replaceCa)
+    throw unfit(
+      `another cluster has ${namesOf(foreign)}: its CA is not that of ${shown(directory.path)}`,
+      `check the addresses in cluster.yaml, or use that cluster's directory. If that is lost, see ${WHICH_CLUSTER}`,
+    );
+  for (const { host, config, facts } of surveyed) {
+    const present = facts.config?.member.grpc ?? config.member.grpc;
+    if (facts.isRunning && present !== config.member.grpc)
+      throw unfit(
+        `${host.name} runs at ${present}, and cluster.yaml says ${config.member.grpc}: deploy moves no running member`,
+        "take that change back, or see docs/operating/operations.md#hosts-have-moved",
+      );
+  }
+  const hasData = isReached || surveyed.some(({ facts }) => facts.hasData);
+  if (!hasData && directory.clusterUid !== "" && !options.newCluster)
+    throw unfit(
+      `no node responds, and there is no data of cluster ${short(directory.clusterUid)} on ${namesOf(surveyed.map(({ host }) => host))}: deploy would start a new cluster, without users, locks and keys, and with fencing tokens that begin again`,
+      `mount the disks, or restore a snapshot with holdfast snapshot restore. For that, and for a new cluster, see ${WHICH_CLUSTER}`,
+    );
+  // Without the cluster's own list, the hosts' files show a member that is newer than the plan.
+  const configured = surveyed.flatMap(({ facts }) => facts.config?.cluster.members ?? []);
+  const newer = configured.filter(({ raftId }) => raftId > plan.lastRaftId);
+  if (!isReached) requireListed(directory, plan, newer, options.ignoreMember ?? []);
+}
