@@ -41,10 +41,24 @@ tests:
   - interval: 1m
     input_series:
       - { series: 'up{instance="n1",job="holdfast"}', values: '0x10' }
+      - { series: 'up{instance="n2",job="holdfast"}', values: '1x4 0x5' }
+      - { series: 'up{instance="n3",job="holdfast"}', values: '1x4 0x5' }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 2m
         exp_samples: [{ labels: '{alertname="HoldfastNodeAway"}', value: 1 }]
+      - expr: count by (alertname) (ALERTS{alertstate="firing",severity="critical"})
+        eval_time: 7m
+        exp_samples: [{ labels: '{alertname="HoldfastMajorityAway"}', value: 1 }]
+  # Four minutes at a time with gaps of 15 s; and three restarts.
+  - interval: 15s
+    input_series:
+      - { series: 'holdfast_condition{code="STORAGE_STALLED",severity="error",subject="share/a",instance="n1",job="holdfast"}', values: '1x15 stale 1x15 stale 1x15 stale' }
+      - { series: 'holdfast_condition{code="NODE_UNREACHABLE",severity="error",subject="node/n2",instance="n1",job="holdfast"}', values: '1 1 stale _x9 1 1 stale _x9 1 1 stale' }
+    promql_expr_test:
+      - expr: count by (alertname, code) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples: [{ labels: '{alertname="HoldfastProblemReturns",code="STORAGE_STALLED"}', value: 1 }]
   - interval: 1m
     input_series:
       - { series: 'holdfast_leader_known{instance="n1",job="holdfast"}', values: '0x10' }

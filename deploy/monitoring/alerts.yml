@@ -14,6 +14,14 @@ groups:
           conditions: NODE_UNREACHABLE
           summary: "{{ $labels.instance }} does not respond"
           next: "holdfast status; on its host: systemctl status holdfast"
+      - alert: HoldfastMajorityAway
+        # The other critical alerts need a node that responds. This one takes every target of the job for a voter.
+        expr: avg by (job) (up{job="holdfast"}) <= 0.5
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "No majority of the nodes responds: clients wait"
+          next: "start the nodes that are down; if the quorum is permanently lost: docs/operating/recovery.md#the-majority-is-lost"
       - alert: HoldfastNoLeader
         expr: max by (job) (holdfast_leader_known) == 0
         for: 15s
@@ -67,6 +75,16 @@ groups:
         annotations:
           summary: "{{ $labels.subject }} has had the note {{ $labels.code }} for a day"
           next: "holdfast explain {{ $labels.code }}"
+      - alert: HoldfastProblemReturns
+        # Within an hour it has begun three times, and has lasted ten minutes in all. The restarts of a deploy are shorter.
+        expr: >-
+          count_over_time((max by (job, code, subject) (holdfast_condition{severity!~"warning|note"})
+          unless max by (job, code, subject) (holdfast_condition offset 15s))[1h:15s]) >= 3
+          and count_over_time(max by (job, code, subject) (holdfast_condition)[1h:15s]) >= 40
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.subject }} has had the problem {{ $labels.code }} {{ $value }} times within an hour"
+          next: "holdfast events; holdfast explain {{ $labels.code }}"
       - alert: HoldfastDiskFull
         expr: holdfast_disk_full == 1
         labels: { severity: critical }

@@ -200,6 +200,7 @@ scrape_configs: [{ job_name: holdfast, static_configs: [{ targets: ${targets} }]
     await cluster.kill("n3");
     await fires(
       "HoldfastNodeAway",
+      "HoldfastMajorityAway",
       "HoldfastNoLeader",
       "HoldfastNoNodeServesFiles",
       "HoldfastServesNoFiles",
@@ -207,8 +208,9 @@ scrape_configs: [{ job_name: holdfast, static_configs: [{ targets: ${targets} }]
       "HoldfastLinkDown",
     );
     const all = readFileSync(`${RULES}alerts.yml`, "utf8").match(/(?<=alert: )\w+/g);
-    // A note takes another release, or storage on these hosts. `promtool test rules` raises its alert.
-    assert.deepEqual([...raised, "HoldfastNote"].sort(), all?.sort());
+    // A note takes another release, or storage on these hosts, and a problem that returns takes ten minutes.
+    // `promtool test rules` raises their alerts.
+    assert.deepEqual([...raised, "HoldfastNote", "HoldfastProblemReturns"].sort(), all?.sort());
   });
 
   it("stand beside a board on which every expression finds its figures", async () => {
