@@ -76,7 +76,7 @@ bench: build ## measure durable operations per second and named locks against et
 	@$(NODE) dist/bench/locks/main.js
 	@$(NODE) dist/bench/files/main.js
 
-bench-locks: build ## measure named locks against etcd and ZooKeeper, and with many waiters and holders, as root; ONLY=rates,crowds ROUNDS=n
+bench-locks: build ## measure named locks against etcd and ZooKeeper, and with many waiters and holders, as root; ONLY=rates,callers ROUNDS=n
 	@ONLY="$(ONLY)" ROUNDS="$(ROUNDS)" $(NODE) dist/bench/locks/main.js
 
 bench-files: build ## measure file throughput against Samba; ONLY=large,folder,smb,windows,acls,listing,kernel ROUNDS=n JSON=file

@@ -28,6 +28,6 @@ export const BENCHMARKS: readonly Benchmark[] = [
     settings: { ONLY: "owner,owner-leader,restart,move", KILLS: "8", MOVES: "30" },
   },
   { sections: ["operations"], command: "main.js --levels 1,64 --seconds 1.5 --warm 4 --no-unary" },
-  { sections: ["lock-rates", "lock-crowds"], command: "locks/main.js" },
+  { sections: ["lock-rates", "lock-callers"], command: "locks/main.js" },
   { sections: ["keys"], command: "keys.js" },
 ];

@@ -1,14 +1,14 @@
-/** Named locks at every entrance beside etcd and ZooKeeper, and with many waiters and holders. ONLY=rates,crowds ROUNDS=n PROFILE=directory */
+/** Named locks at every entrance beside etcd and ZooKeeper, and with many waiters and holders. ONLY=rates,callers ROUNDS=n PROFILE=directory */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { startHoldfast } from "../holdfast-cluster.js";
 import { publish, table } from "../markdown.js";
-import { manyHolders, manyWaiters } from "./crowds.js";
+import { manyHolders, manyWaiters } from "./many-callers.js";
 import { lockRates } from "./rates.js";
 
 const { ONLY, ROUNDS, PROFILE } = process.env;
-const parts = (ONLY || "rates,crowds").split(",");
+const parts = (ONLY || "rates,callers").split(",");
 const plan = { rounds: Number(ROUNDS || 5), seconds: 1 };
 const directory = mkdtempSync(join(tmpdir(), "holdfast-locks-"));
 const cluster = await startHoldfast(join(directory, "holdfast"), PROFILE || null);
@@ -18,9 +18,9 @@ try {
       [`Rounds: ${plan.rounds}, of ${plan.seconds} s each.`],
       await lockRates(cluster, directory, plan),
     ]);
-  if (parts.includes("crowds")) {
+  if (parts.includes("callers")) {
     const rows = [...(await manyWaiters(cluster, 500)), ...(await manyHolders(cluster, 10_000))];
-    publish("lock-crowds", [table(["one run", "Holdfast"], rows)]);
+    publish("lock-callers", [table(["one run", "Holdfast"], rows)]);
   }
 } finally {
   await cluster.stop();

@@ -32,6 +32,10 @@ const FILE = /^([^:/\\]+):\/(.*)$/s;
 
 /** Null: the text names a file, as `SHARE:/PATH`. `SHARE:/.locks/NAME` is that share's own lock NAME. Throws OBJECT_NAME_INVALID. */
 export function parseLockName(text: string): LockName | null {
+  if (typeof text !== "string" || !text.isWellFormed())
+    throw new HoldfastError(ErrorCode.OBJECT_NAME_INVALID, "the lock name is not a string of Unicode text", {
+      next: "pass a string without half a surrogate pair",
+    });
   const [, share = "", path] = FILE.exec(text) ?? [];
   const isPlain = share === BUILT_IN_SHARE && path?.startsWith(LOCK_PATH_PREFIX);
   const name = path === undefined ? text : isPlain ? path.slice(LOCK_PATH_PREFIX.length) : lockNameOf(path);

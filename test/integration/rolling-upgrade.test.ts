@@ -7,7 +7,7 @@ import { askEach } from "../../src/admin/ask.js";
 import * as present from "../../src/client/index.js";
 import { NEWEST_LEVEL } from "../../src/state/index.js";
 import { ROOT } from "../compat/declarations.js";
-import { PRINTED, printedWith } from "../compat/run-programs.js";
+import { PRINTED_BY_KEYS, PRINTED_BY_LOCKS, printedWith } from "../compat/run-programs.js";
 import { assertSame, readDirectory, replayed } from "../upgrade/directory.js";
 import { expectedOf } from "../upgrade/recorded.js";
 import { LATEST_RELEASE, moduleOf, programOrSkip } from "../upgrade/release-program.js";
@@ -135,17 +135,20 @@ describe(`a rolling upgrade from release ${LATEST_RELEASE}, with clients of both
       const { code, stdout, stderr } = await job.ended;
       assert.equal(code, 0, stderr);
       assert.ok((await session.lock("nightly")).token > Number.parseInt(stdout, 10));
-      assert.equal((await lockOfRelease("--wait", "0", "--", "true").ended).code, 124);
+      const outdated = await lockOfRelease("--wait", "0", "--", "echo", "ran").ended;
+      assert.deepEqual([outdated.code, outdated.stdout], [1, ""]);
+      assert.match(outdated.stderr, /update the holdfast command/);
     } finally {
       await session.close();
     }
   });
 
-  it("runs programs of 0.4.0 on resume keys and locks unchanged, with either package", async () => {
-    const packages = Object.entries({ older: program, present: ROOT });
-    const printed = await Promise.all(
-      packages.map(([name, path]) => printedWith(path, name, cluster.endpoints)),
-    );
-    assert.deepEqual(printed, [PRINTED, PRINTED]);
+  it("runs programs of 0.4.0 unchanged: on resume keys with either package, and on locks with this one", async () => {
+    const printed = await Promise.all([
+      printedWith(program, "older", cluster.endpoints, "keys"),
+      printedWith(ROOT, "present", cluster.endpoints, "keys"),
+      printedWith(ROOT, "present", cluster.endpoints, "locks"),
+    ]);
+    assert.deepEqual(printed, [PRINTED_BY_KEYS, PRINTED_BY_KEYS, PRINTED_BY_LOCKS]);
   });
 });

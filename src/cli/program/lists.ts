@@ -94,7 +94,7 @@ export function addLists(program: Command): void {
     .option("--path <path>", "only at or below [SHARE:/]PATH")
     .option("--all", "include closed handles that are kept for retries");
   addCommand(handles, "close <handle>", {
-    does: "Close a handle by force, given its id or a prefix of it",
+    does: "Close a handle or end a named lock by force, given its id or a prefix of it",
     examples: ["holdfast handles close 3fa85f64 --reason 'left open overnight'"],
     globals: "cluster+output",
   })
@@ -104,7 +104,11 @@ export function addLists(program: Command): void {
         (await import("../commands/close-handle.js")).closeHandle(context, handle, o.reason),
       ),
     );
-  list("locks", "List byte-range locks", async () => (await import("../commands/handles.js")).locks)
+  list(
+    "locks",
+    "List named locks and byte-range locks",
+    async () => (await import("../commands/handles.js")).locks,
+  )
     .option("--session <id>", "only of this session")
     .option("--share <name>", "only in this share")
     .option("--path <path>", "only at or below [SHARE:/]PATH");
