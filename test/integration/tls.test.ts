@@ -120,8 +120,13 @@ describe("a cluster with TLS", function () {
   it("keeps the resume keys of a private group from every other certificate but an operator's", async () => {
     const nodes = byName(cluster.endpoints).split(",");
     const opened: ResumeKeys[] = [];
+    // openssl blocks this process, and a node closes the connections of a client that does not respond to its pings.
+    const issued = new Map(
+      ["mail-a", "mail-b", "web", "intruder"].map((name) => [name, authority.issue(name)]),
+    );
+    const filesOf = (name: string) => issued.get(name) ?? assert.fail(name);
     const server = (name: string, group: string) => {
-      const tls = pem(name === "alice" ? alice : authority.issue(name));
+      const tls = pem(filesOf(name));
       opened.push(
         connectKeys({ nodes, tls, server: name, group, leaseMs: 10_000, onRecall: () => undefined }),
       );
@@ -174,7 +179,7 @@ describe("a cluster with TLS", function () {
         [],
       );
       assert.match(await cli(operator, "keys", "--show-state"), /secret-state/);
-      assert.match(await cli(authority.issue("web"), "keys", "--show-state"), /public-name/);
+      assert.match(await cli(filesOf("web"), "keys", "--show-state"), /public-name/);
       assert.doesNotMatch(await cli(alice, "keys"), /public-name/);
       for (const args of [["keys", "--show-state"], ["events"], ["ops", "list", "-o", "json"]])
         assert.doesNotMatch(await cli(alice, ...args), /secret/);
