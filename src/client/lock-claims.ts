@@ -19,8 +19,8 @@ class Claim {
   isQueued = false;
   /** Its wait was given up, or the program has released it. */
   isOver = false;
-  /** An attempt has ended without a response, so a copy of its request may still be on its way. */
-  isUncertain = false;
+  /** Its requests that have had no response: any of them may still be on its way. */
+  unanswered = 0;
   /** Ends the pause of its wait. */
   wake = () => {};
 
@@ -133,7 +133,7 @@ export class LockClaims {
         (isHeld) => (settle(), resolve(isHeld)),
         (thrown: unknown) => {
           const error = HoldfastError.from(thrown);
-          if (error.code === ErrorCode.LOCK_NOT_GRANTED && !claim.isUncertain) this.#forget(claim);
+          if (error.code === ErrorCode.LOCK_NOT_GRANTED && claim.unanswered === 0) this.#forget(claim);
           giveUp(error);
         },
       );
@@ -158,7 +158,7 @@ export class LockClaims {
       body: { acquireNamedLock },
       attemptMs: attemptMsOf(timeoutMs),
       isWanted: () => !claim.isOver,
-      onFailure: () => (claim.isUncertain = true),
+      onFailure: () => (claim.unanswered += 1),
     };
     while (claim.token === 0 && !claim.isOver) {
       if (claim.isQueued) {
@@ -167,7 +167,8 @@ export class LockClaims {
       }
       // A notice, or the end of the stream, may come before the response is read.
       claim.isQueued = true;
-      const responded = await this.#link.call(call);
+      claim.unanswered += 1;
+      const responded = await this.#link.call(call).finally(() => (claim.unanswered -= 1));
       if (responded === null) return false;
       this.#heard(claim, responded.response.namedLocks?.statuses?.[0] ?? {}, responded.sentAtMs);
       if (claim.token === 0) this.#leases.add(lease, () => true);
@@ -246,7 +247,7 @@ export class LockClaims {
     const untilMs = clock.monotonicMs() + lease.timeoutMs;
     this.#forget(claim);
     const call = {
-      body: { releaseNamedLock: { name, holder } },
+      body: { releaseNamedLock: { name, holder, settled: claim.unanswered === 0 } },
       attemptMs: attemptMsOf(lease.timeoutMs),
       isWanted: () => clock.monotonicMs() < untilMs,
     };

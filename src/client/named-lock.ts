@@ -120,7 +120,10 @@ export class NamedLocks {
     return {
       name,
       token,
-      lost: lease.lost,
+      // Most short holders never ask for the signal.
+      get lost() {
+        return lease.lost;
+      },
       leftMs: () => (released === null ? lease.leftMs : 0),
       release,
       [Symbol.asyncDispose]: release,

@@ -91,7 +91,7 @@ export interface LockCaller {
 /** The named locks of one connection. Its methods throw a HoldfastError. */
 export interface LockChannel {
   acquire(request: v1.IAcquireNamedLock): Promise<v1.ILockStatus>;
-  release(holder: v1.ILockHolder): Promise<void>;
+  release(request: v1.IReleaseNamedLock): Promise<void>;
   renew(holders: readonly v1.ILockHolder[]): Promise<v1.ILockStatus[]>;
   /** Its waiters are passed over from now on. */
   close(): void;

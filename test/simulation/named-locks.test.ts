@@ -67,7 +67,6 @@ describe("a named lock", () => {
       await stage.pass(10_000);
       assert.deepEqual([renewed?.lost.aborted, stage.revision], [false, revision]);
       await renewed?.release();
-      await stage.pass(limits.endedHolderMs + 2_000);
       assert.deepEqual([[...stage.state.lockClaims()], stage.state.firstHolderForgottenMs()], [[], Infinity]);
     }),
   );
@@ -200,6 +199,12 @@ describe("a named lock", () => {
       giveUp.abort();
       assert.equal(await aborted, "CANCELLED");
       await stage.waiters(0);
+      assert.equal(stage.state.firstHolderForgottenMs(), Infinity, "each request has had its response");
+      assert.equal(await codeOf(b.session.lock("job", { deadlineMs: 1 })), "DEADLINE_EXCEEDED");
+      await stage.until(
+        "a holder with a request in flight is remembered",
+        () => stage.state.firstHolderForgottenMs() < Infinity,
+      );
       await held.release();
       assert.notEqual(await a.session.tryLock("job"), null);
       for (const node of stage.world.nodes) node.crash(false);

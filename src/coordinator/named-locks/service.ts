@@ -132,10 +132,10 @@ class Channel implements LockChannel {
     return status;
   }
 
-  async release(holder: v1.ILockHolder): Promise<void> {
-    const { id } = holderIds(this.caller.principal, holder);
+  async release(request: v1.IReleaseNamedLock): Promise<void> {
+    const { id } = holderIds(this.caller.principal, request);
     this.unwatch(idOf(id));
-    await this.execute({ releaseLock: { id } });
+    await this.execute({ releaseLock: { id, settled: request.settled ?? false } });
   }
 
   async renew(holders: readonly v1.ILockHolder[]): Promise<v1.ILockStatus[]> {

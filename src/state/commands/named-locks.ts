@@ -124,7 +124,7 @@ export function releaseLock(tx: Tx, command: Decoded<v1.IReleaseLock>): v1.IComm
   const problem =
     versionProblem(tx) ?? guidProblem("holder id", command.id) ?? (claim ? null : fullProblem(tx));
   if (problem !== null) return problem;
-  rememberEnd(tx, id);
+  if (!command.settled) rememberEnd(tx, id);
   if (claim === undefined) return {};
   if (claim.r.token === 0) tellWaiter(tx, claim, "a waiter for a named lock was released");
   removeClaim(tx, claim);
