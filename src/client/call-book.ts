@@ -1,7 +1,8 @@
 import type { Runtime, Timer } from "../runtime/api.js";
 import { copyOf } from "../wire/copy.js";
 import { classOf, ErrorCode, HoldfastError } from "../wire/errors.js";
-import type { v1 } from "../wire/index.js";
+import { v1 } from "../wire/index.js";
+import { checkedDeadline, checkSendable } from "./arguments.js";
 import {
   Call,
   type CallHandle,
@@ -85,6 +86,12 @@ export class CallBook implements CallTaker, QueueOwner {
     const lost = spec.handle?.status === "lost" || spec.handle?.status === "closed";
     if (lost) return Promise.reject(handleGone(spec.handle));
     const deadlineMs = spec.options?.deadlineMs ?? this.#settings.deadlineMs;
+    try {
+      checkedDeadline(deadlineMs);
+      checkSendable(v1.FileRequest, spec.body);
+    } catch (thrown) {
+      return Promise.reject(HoldfastError.from(thrown));
+    }
     const nowMs = this.#runtime.clock.monotonicMs();
     const call = new Call(this.#nextId++, spec, nowMs + deadlineMs, begunAtMs ?? nowMs);
     call.uncertain = mayHaveHappened;

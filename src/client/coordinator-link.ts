@@ -2,8 +2,9 @@ import type { Runtime, Timer } from "../runtime/api.js";
 import { BusyMap } from "../runtime/busy-map.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { FrameGather } from "../wire/frame-gather.js";
-import type { v1 } from "../wire/index.js";
+import { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
+import { checkedDeadline, checkSendable } from "./arguments.js";
 import { Endpoints } from "./endpoints.js";
 import { Liveness } from "./link.js";
 import type { ClientSettings } from "./options.js";
@@ -93,7 +94,8 @@ export class CoordinatorLink {
     const id = this.#nextId++;
     request.id = id;
     return new Promise((resolve, reject) => {
-      const deadlineAtMs = this.#runtime.clock.monotonicMs() + deadlineMs;
+      checkSendable(v1.CoordinatorRequest, request);
+      const deadlineAtMs = this.#runtime.clock.monotonicMs() + checkedDeadline(deadlineMs);
       const call: Waiting = {
         id,
         request,

@@ -1,6 +1,7 @@
-import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import type { HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
+import { checkFunction, checkText, invalid } from "./arguments.js";
 import type { ResolveEffect } from "./key-requests.js";
 
 /** What identifies a file server to the cluster. */
@@ -42,21 +43,21 @@ export interface KeyServerOptions {
   readonly onLeaseLost?: (error: HoldfastError) => void;
 }
 
+const CALLBACKS = ["resolve", "onGain", "onRecall", "onLeaseExpired", "onLeaseLost"] as const;
+
 /** What the server registers, but for its incarnation. Throws INVALID_ARGUMENT. */
-export function nodeRecordOf({
-  server,
-  group,
-  address,
-  leaseMs,
-  resolve,
-  onRecall,
-}: KeyServerOptions): v1.INodeRecord {
+export function nodeRecordOf(options: KeyServerOptions): v1.INodeRecord {
+  const { server, incarnation, group, address, leaseMs, resolve, onRecall } = options;
+  checkText("server", server);
+  if (server === "") throw invalid("server", server, "a name");
+  checkText("group", group ?? "");
+  checkText("address", address ?? "");
+  if (incarnation !== undefined && !(Number.isSafeInteger(incarnation) && incarnation >= 0))
+    throw invalid("incarnation", incarnation, "an integer that grows with each start");
+  for (const name of CALLBACKS) if (options[name]) checkFunction(name, options[name]);
   const { serverLeaseMsMin: min, serverLeaseMsMax: max } = limits;
   if (leaseMs !== undefined && !(Number.isInteger(leaseMs) && leaseMs >= min && leaseMs <= max))
-    throw new HoldfastError(
-      ErrorCode.INVALID_ARGUMENT,
-      `leaseMs is ${leaseMs}: an integer from ${min} to ${max}`,
-    );
+    throw invalid("leaseMs", leaseMs, `an integer from ${min} to ${max}`);
   return {
     name: server,
     foreign: true,

@@ -2,6 +2,7 @@
 import { createHash } from "node:crypto";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { limits } from "../wire/limits.js";
+import { checkText } from "./arguments.js";
 
 /** What `resolve` returns when it has made sure that nothing of the effect remains. A repeat then runs the request again. */
 export const NOT_DONE: unique symbol = Symbol.for("holdfast.NOT_DONE");
@@ -61,6 +62,7 @@ export function digestOf(fingerprint: string | Uint8Array | undefined): string |
   if (fingerprint === undefined) return undefined;
   if (typeof fingerprint !== "string" && !ArrayBuffer.isView(fingerprint))
     throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, "fingerprint must be a string or bytes");
+  if (typeof fingerprint === "string") checkText("fingerprint", fingerprint);
   return createHash("sha256").update(fingerprint).digest().toString("base64url", 0, 18);
 }
 

@@ -4,6 +4,7 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { LEAVING, MEMBERS_EVERY_MS } from "../wire/lease-term.js";
 import { limits } from "../wire/limits.js";
+import { checkBytes, checkedDeadline, checkFunction, checkText, invalid } from "./arguments.js";
 import { CoordinatorLink, type LinkSettings } from "./coordinator-link.js";
 import { hasCode, KeyCommands, type OwnedKey } from "./key-commands.js";
 import { KeyLease } from "./key-lease.js";
@@ -127,10 +128,13 @@ export class ResumeKeys {
       OnceOptions?,
     ];
     if (!Number.isSafeInteger(request) || request < 1)
-      throw new HoldfastError(
-        ErrorCode.INVALID_ARGUMENT,
-        `request is ${request}: a client counts its requests from 1. For an id, make it part of the key, and leave the number out`,
+      throw invalid(
+        "request",
+        request,
+        "a client counts its requests with a number from 1. For an id, make it part of the key, and leave the number out",
       );
+    checkText("key", key);
+    for (const name of ["intent", "effect"] as const) checkFunction(name, steps?.[name]);
     if (this.#server.resolve === undefined)
       throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, "once() needs the option resolve of connectKeys");
     const options: OnceOptions = { ...steps, ...more };
@@ -179,6 +183,8 @@ export class ResumeKeys {
     state: Uint8Array,
     options: KeyCallOptions & KeyLifetime & { readonly expectEpoch?: number } = {},
   ): Promise<v1.IResumeKeyRecord> {
+    checkText("key", key);
+    checkBytes("state", state);
     const atMs = this.#deadline(options);
     const claim = { key, state, ...lifetimeOf(options), expectEpoch: options.expectEpoch ?? 0 };
     return this.#beforeLeaving(async () => {
@@ -188,24 +194,28 @@ export class ResumeKeys {
   }
 
   /** Stores state under a key that this server owns; with `expectVersion` only if nothing was stored since. */
-  store(
+  async store(
     key: string,
     epoch: number,
     state: Uint8Array,
     options: KeyCallOptions & { readonly expectVersion?: number } = {},
   ): Promise<v1.IResumeKeyRecord> {
+    checkText("key", key);
+    checkBytes("state", state);
     this.#requests?.forget(key);
     return this.#commands.store({ key, epoch }, state, options.expectVersion ?? 0, this.#deadline(options));
   }
 
   /** Gives a key up; its state is gone. */
-  release(key: string, epoch: number, options: KeyCallOptions = {}): Promise<void> {
+  async release(key: string, epoch: number, options: KeyCallOptions = {}): Promise<void> {
+    checkText("key", key);
     this.#requests?.forget(key);
     return this.#commands.release({ key, epoch }, this.#deadline(options));
   }
 
   /** The record of a key as of now; null if there is none. */
   async get(key: string, options: KeyCallOptions = {}): Promise<v1.IResumeKeyRecord | null> {
+    checkText("key", key);
     return (await this.#commands.read(key, this.#deadline(options))).keys?.[0] ?? null;
   }
 
@@ -259,6 +269,7 @@ export class ResumeKeys {
   }
 
   async #leave(options: KeyCallOptions): Promise<void> {
+    checkedDeadline(options.deadlineMs ?? 0);
     this.#state = "leaving";
     await Promise.allSettled(this.#running);
     try {
@@ -295,7 +306,7 @@ export class ResumeKeys {
   }
 
   #deadline({ deadlineMs = this.#settings.deadlineMs }: KeyCallOptions = {}): number {
-    return this.#runtime.clock.monotonicMs() + deadlineMs;
+    return this.#runtime.clock.monotonicMs() + checkedDeadline(deadlineMs);
   }
 
   /** Two processes that start at the same moment under one name must not get the same incarnation. */
@@ -468,9 +479,6 @@ function lifetimeOf({ ttlMs = 0, timeoutMs = 0 }: KeyLifetime): Required<KeyLife
     ["timeoutMs", timeoutMs],
   ] as const)
     if (!(typeof ms === "number" && ms >= 0 && ms <= DURATION_MS_MAX))
-      throw new HoldfastError(
-        ErrorCode.INVALID_ARGUMENT,
-        `${name} is ${ms}: a number up to ${DURATION_MS_MAX}, which is 49 days`,
-      );
+      throw invalid(name, ms, `a number up to ${DURATION_MS_MAX}, which is 49 days`);
   return { ttlMs: Math.ceil(ttlMs), timeoutMs: Math.ceil(timeoutMs) };
 }

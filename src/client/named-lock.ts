@@ -1,5 +1,6 @@
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { checkedLockTimeout, parseLockName } from "../wire/named-locks.js";
+import { checkedDeadline, checkText } from "./arguments.js";
 import type { SessionEngine } from "./engine.js";
 import { FileLocks } from "./file-lock.js";
 import { LockClaims } from "./lock-claims.js";
@@ -71,13 +72,15 @@ export class NamedLocks {
   /** Null: another client holds it, and the call was not to wait. */
   async take(name: string, options: NamedLockOptions, waits: boolean): Promise<NamedLock | null> {
     const { runtime, settings, info } = this.#engine;
+    checkText("name", name);
     const lockName = parseLockName(name);
+    const deadlineMs = checkedDeadline(options.deadlineMs ?? (waits ? Infinity : settings.deadlineMs));
     const wanted: LockWanted = {
       name,
       shared: options.shared === true,
       waits,
       timeoutMs: checkedLockTimeout(options.timeoutMs ?? info?.timeoutMs ?? 0, "timeoutMs"),
-      untilMs: runtime.clock.monotonicMs() + (options.deadlineMs ?? (waits ? Infinity : settings.deadlineMs)),
+      untilMs: runtime.clock.monotonicMs() + deadlineMs,
       signal: options.signal,
     };
     if (lockName !== null && (info?.locksByName || this.#wasRaised))

@@ -1,6 +1,6 @@
 import { parseAddress } from "../wire/address.js";
-import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { limits } from "../wire/limits.js";
+import { checkText, invalid } from "./arguments.js";
 
 /** What a program may set when it connects. All times in milliseconds. */
 export interface ClientOptions {
@@ -96,6 +96,8 @@ export function resolveOptions(options: ClientOptions): ClientSettings {
     throw invalid("channels", settings.channels, `an integer up to ${CHANNELS_MAX}`);
   if (settings.silenceLimitMs < settings.pingIntervalMs * 2)
     throw invalid("silenceLimitMs", settings.silenceLimitMs, "at least twice pingIntervalMs");
+  checkText("clientName", settings.clientName);
+  checkText("identity", settings.identity);
   if (new TextEncoder().encode(settings.clientName).length > limits.labelBytesMax)
     throw invalid("clientName", settings.clientName, `at most ${limits.labelBytesMax} bytes`);
   const { cert, certFile, key, keyFile } = options.tls ?? {};
@@ -119,14 +121,10 @@ const NUMBERS = [
 
 /** Throws unless `address` is "host:port", an IPv6 host in brackets. */
 export function checkAddress(address: string): void {
-  if (!parseAddress(address)?.port)
+  if (typeof address !== "string" || !parseAddress(address)?.port)
     throw invalid("nodes", address, 'an address is "host:port", as in "127.0.0.1:7401" or "[::1]:7401"');
 }
 
 function withoutUndefined(options: ClientOptions): Partial<ClientOptions> {
   return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
-}
-
-function invalid(name: string, value: unknown, next: string): HoldfastError {
-  return new HoldfastError(ErrorCode.INVALID_ARGUMENT, `${name} is ${JSON.stringify(value)}: ${next}`);
 }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once as event } from "node:events";
-import { mkdirSync, readdirSync, readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { EXIT } from "../../src/cli/exit-codes.js";
@@ -296,11 +296,16 @@ describe("requests under resume keys, on three nodes", function () {
       await event(child.stdout, "data");
     }
 
-    const post = (port: number, id: string, body: string) =>
+    const post = (
+      port: number,
+      id: string,
+      body: string,
+      { method = "POST", path = "/", account = "anna" } = {},
+    ) =>
       until(`request ${id} has a final response`, WITHIN_MS, async () => {
-        const options = { method: "POST", body, headers: { "Idempotency-Key": id } };
+        const options = { method, body, headers: { "Idempotency-Key": id, "X-Account": account } };
         const read = async (response: Response) => `${response.status} ${await response.text()}`;
-        const response = await fetch(`http://127.0.0.1:${port}/`, options)
+        const response = await fetch(`http://127.0.0.1:${port}${path}`, options)
           .then(read)
           .catch(() => "503");
         return /^(409|503)/.test(response) ? null : response;
@@ -309,7 +314,6 @@ describe("requests under resume keys, on three nodes", function () {
     it("take effect once, though each goes to two servers at once, and servers are killed", async () => {
       assert.ok(readFileSync(EXAMPLE, "utf8").trimEnd().split("\n").length <= 30);
       const directory = join(cluster.folder, "payments");
-      mkdirSync(directory);
       const ports = await freePorts(2);
       await Promise.all(ports.map((port) => start(`pay-${port}`, port, directory)));
       const paid: string[] = [];
@@ -336,6 +340,9 @@ describe("requests under resume keys, on three nodes", function () {
       assert.deepEqual(files.map((name) => readFileSync(join(directory, name), "utf8")).sort(), paid.sort());
       const [port = 0] = ports;
       assert.match(await post(port, "1", "500"), /^422 /);
+      assert.match(await post(port, "1", "1", { method: "DELETE" }), /^422 /);
+      assert.match(await post(port, "1", "1", { path: "/refund" }), /^422 /);
+      assert.match(await post(port, "1", "500", { account: "ben" }), /^201 .*"amount":500}/);
       for (const each of ports) assert.match(await post(each, "free", "0"), /^402 .*above zero/);
     });
   });

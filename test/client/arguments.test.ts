@@ -1,0 +1,97 @@
+import assert from "node:assert/strict";
+import { connectKeys, ErrorCode, NOT_DONE, ResumeKeys } from "../../src/client/index.js";
+import { resolveOptions } from "../../src/client/options.js";
+import { limits } from "../../src/wire/limits.js";
+import { FakeNetwork } from "./fake-network.js";
+import { opened, text } from "./started.js";
+import { World } from "./world.js";
+
+const LONE = "a\ud800";
+const STATE = text("state");
+const STEPS = { intent: () => null, effect: () => assert.fail("the effect runs") };
+const invalid = (message: RegExp) => ({ code: ErrorCode.INVALID_ARGUMENT, message });
+
+type Cases = readonly (readonly [() => Promise<unknown>, RegExp])[];
+
+/** No time passes in the world meanwhile, so a call that waits for anything fails the test. */
+async function rejectAtOnce(cases: Cases): Promise<void> {
+  for (const [call, message] of cases) {
+    const turn = new Promise((resolve) => setImmediate(resolve));
+    await assert.rejects(Promise.race([call(), turn]), invalid(message), String(message));
+  }
+}
+
+describe("client: arguments that cannot be sent", () => {
+  it("are rejected at once by each method on resume keys", async () => {
+    const world = new World();
+    const server = { server: "a", resolve: () => NOT_DONE };
+    const settings = resolveOptions({ nodes: ["n1:1"] });
+    const keys = new ResumeKeys(new FakeNetwork(world), world.runtime, settings, server);
+    for (const key of [LONE, undefined, 17] as string[]) {
+      const message = /^key is ("a\\ud800"|undefined|17): a string/;
+      await rejectAtOnce([
+        [() => keys.once(key, STEPS), message],
+        [() => keys.claim(key, STATE), message],
+        [() => keys.store(key, 1, STATE), message],
+        [() => keys.release(key, 1), message],
+        [() => keys.get(key), message],
+      ]);
+    }
+    await rejectAtOnce([
+      [() => keys.once("k", "1" as never, STEPS), /^request is "1": /],
+      [() => keys.once("k", STEPS, { ttlMs: "1000" as never }), /^ttlMs is "1000": /],
+      [() => keys.once("k", { intent: () => null } as never), /^effect is undefined: a function/],
+      [() => keys.once("k", null as never), /^intent is undefined: a function/],
+      [() => keys.once("k", STEPS, { fingerprint: LONE }), /^fingerprint is .*lone surrogate/],
+      [() => keys.once("k", STEPS, { deadlineMs: Number.NaN }), /^deadlineMs is NaN: /],
+      [() => keys.claim("k", { a: 1 } as never), /^state is {"a":1}: a Uint8Array/],
+      [() => keys.store("k", 1.5, STATE), /^epoch is 1.5: an integer/],
+      [() => keys.store("k", 1, STATE, { expectVersion: -1 }), /^expectVersion is -1: /],
+      [() => keys.store("k", 1, new Uint8Array(limits.messageBytesMax)), /do not fit into one request/],
+      [() => keys.release("k", "1" as never), /^epoch is "1": /],
+      [() => keys.list({ prefix: LONE })[Symbol.asyncIterator]().next(), /^prefix is /],
+      [() => keys.leave({ deadlineMs: "1" as never }), /^deadlineMs is "1": /],
+    ]);
+    keys.close();
+  });
+
+  it("are rejected among the options of a connection", () => {
+    const wrong = {
+      server: [undefined, "", LONE],
+      group: [LONE, 5],
+      address: [8080],
+      incarnation: [1.5, "1"],
+      resolve: ["resolve"],
+      clientName: [LONE, 5],
+      identity: [LONE],
+      leaseMs: ["5000"],
+      deadlineMs: [5n],
+    };
+    for (const [name, values] of Object.entries(wrong))
+      for (const value of values)
+        assert.throws(
+          () => connectKeys({ nodes: ["127.0.0.1:1"], server: "a", [name]: value }),
+          invalid(new RegExp(`^${name} is `)),
+        );
+  });
+
+  it("are rejected at once by a session, whose other calls go on", async () => {
+    const { world, session, handle } = await opened();
+    const accounts = Array.from({ length: limits.messageFieldsMax }, () => "a");
+    await rejectAtOnce([
+      [() => session.stat(`demo:/${LONE}`), /^path is .*lone surrogate/],
+      [() => session.open(`${LONE}:/a`), /^share is /],
+      [() => session.open("demo:/a", { fence: 0.5 }), /is 0.5: an integer/],
+      [() => session.open("demo:/a", { blob: "text" as never }), /^blob is "text": a Uint8Array/],
+      [() => session.rename("demo:/a", `demo:/${LONE}`), /^targetPath is /],
+      [() => session.lookUpAccounts([LONE]), /^accounts is /],
+      [() => session.lookUpAccounts(accounts), /do not fit into one request/],
+      [() => session.stat("demo:/a", { deadlineMs: Number.NaN }), /^deadlineMs is NaN: /],
+      [() => session.lock(LONE), /^name is .*lone surrogate/],
+      [() => session.tryLock(undefined as never), /^name is undefined: /],
+    ]);
+    await world.settle(handle.write(0, STATE));
+    assert.equal(session.state, "ready");
+    session.abandon();
+  });
+});
