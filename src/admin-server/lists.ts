@@ -140,8 +140,8 @@ async function handlesAndClaims(
     ? { items: [], next: "" }
     : await handlePage(state, request, wanted, pause);
   const sessions = new Map<number, SessionRecord>();
-  for (const session of items.flatMap(({ sessionId }) => state.session(sessionId) ?? []))
-    sessions.set(session.id, session);
+  const ids = new Set(items.map((handle) => handle.sessionId));
+  for (const session of [...ids].flatMap((id) => state.session(id) ?? [])) sessions.set(session.id, session);
   const page = (nextToken: string) => ({ items, next: nextToken, sessions: [...sessions.values()] });
   if (next !== "") return page(next);
   let last = isAmongClaims ? Number(token.slice(AMONG_CLAIMS.length)) : 0;

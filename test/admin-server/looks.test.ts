@@ -11,8 +11,9 @@ import {
   type Pause,
   SLICE,
 } from "../../src/admin-server/lists.js";
-import type { StateView } from "../../src/state/index.js";
+import { NEWEST_LEVEL, type StateView } from "../../src/state/index.js";
 import { v1 } from "../../src/wire/index.js";
+import { guid, World } from "../state/harness.js";
 
 const VIEW = new View(subjectOf({}), () => []);
 
@@ -155,5 +156,26 @@ describe("a page of handles with leases", () => {
     assert.equal(page.handles?.length, 1_000);
     assert.equal(page.leases?.length, 500);
     assert.ok(touches.most <= 2 * SLICE + 5, `${touches.most} without a pause`);
+  });
+});
+
+describe("a listing of named locks", () => {
+  it("has each once, in pages behind the handles, with a session for each", async () => {
+    const world = new World({ level: NEWEST_LEVEL });
+    world.opened(world.client("anna"), { guid: "file" });
+    for (const name of ["a", "b", "c"])
+      world.ok({ acquireLock: { claim: { id: guid(name), name, timeoutMs: 5_000, node: "n2" } } });
+    const seen: string[] = [];
+    for (let pageToken: string | null = ""; pageToken !== null; ) {
+      const page: v1.IListHandlesReply = await listHandles(
+        world.machine,
+        { pageToken, limit: 1 },
+        VIEW,
+        async () => {},
+      );
+      for (const { share } of page.handles ?? []) seen.push(`${share} at ${page.sessions?.[0]?.owner}`);
+      pageToken = page.nextPageToken || null;
+    }
+    assert.deepEqual(seen, ["ca at n1", ".cluster at n2", ".cluster at n2", ".cluster at n2"]);
   });
 });
