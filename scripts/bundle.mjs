@@ -12,6 +12,7 @@ const ENTRIES = {
   // Threads and child processes keep their names: their parents look for them beside themselves.
   "launcher-main": "fence/launcher-main.js",
   "guard-main": "cli/lock/guard-main.js",
+  "program-watchdog-main": "watchdog/program-watchdog-main.js",
   "kerberos-worker": "auth/domain/kerberos-worker.js",
   "stat-worker": "vfs/stat-worker.js",
   "tables-thread": "storage/journal/tables-thread.js",

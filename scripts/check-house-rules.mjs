@@ -39,7 +39,7 @@ const FLOORS = {
   fence: ["coordinator", "replica", "runtime", "state", "vfs", "wire"],
   filenode: ["access", "acl", "auth", "coordinator", "modes", "rpc", "runtime", "vfs", "wire"],
   protocols: ["access", "acl", "auth", "filenode", "modes", "rpc", "runtime", "wire"],
-  client: ["rpc", "runtime", "wire"],
+  client: ["rpc", "runtime", "watchdog", "wire"],
   admin: ["acl", "client", "modes", "wire"],
   "admin-server": [
     "access",
@@ -125,6 +125,7 @@ const MAY_BLOCK = {
   "auth/": "all",
   "fence/launcher.ts": "all",
   "fence/program.ts": "all",
+  "watchdog/program-watchdog.ts": "spawn",
   "vfs/stat-worker.ts": "all",
   // The data directory, the package and /proc are local.
   "storage/": "all",

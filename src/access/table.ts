@@ -62,7 +62,7 @@ export const RPCS: Readonly<Record<string, Rows>> = {
     Remove: "client",
     MakeDirectory: "client",
   },
-  "holdfast.v1.Locks": { Acquire: "client", Renew: "client", Release: "client" },
+  "holdfast.v1.Locks": { Acquire: "client", Renew: "client", Release: "client", Observe: "client" },
   "holdfast.v1.Admin": {
     GetStatus: "client",
     ListNodes: "client",
@@ -79,6 +79,8 @@ export const RPCS: Readonly<Record<string, Rows>> = {
     Explain: "client",
     ListSpace: "client",
     Transfer: "operator",
+    GetLock: "operator",
+    RecallLock: "operator",
     CancelOperation: "operator",
     ScheduleNode: "operator",
     RemoveServer: "operator",
@@ -179,6 +181,8 @@ export const COMMANDS: Rows = {
   expireLockClaim: "nobody",
   forgetLockHolders: "nobody",
   moveLockSessions: "nobody",
+  endLockProcess: "nobody",
+  recallLock: "nobody",
 };
 
 export const QUERIES: Rows<BodyOf<v1.StateQuery>> = {
@@ -251,6 +255,7 @@ export const FILE_REQUESTS: Rows<BodyOf<v1.FileRequest>> = {
   acquireNamedLock: "client",
   releaseNamedLock: "client",
   renewNamedLocks: "client",
+  observeNamedLock: "client",
 };
 
 /** What a call on an open handle needs, besides its row in FILE_REQUESTS. */

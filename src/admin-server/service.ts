@@ -20,6 +20,7 @@ import { listFailovers, listHandles, listLocks, listNodes, listOperations, listS
 import { explain } from "./explain/index.js";
 import type { LeaderLog } from "./explain/leader-log.js";
 import { changeMembersWithRetries, listMembers, moveLeader } from "./members.js";
+import { getLock, requireLocksByName } from "./named-locks.js";
 import { saveSnapshot, type SnapshotParts } from "./snapshot.js";
 import { type EventParts, streamEvents } from "./events.js";
 import { listWaits } from "./waits.js";
@@ -121,6 +122,14 @@ export function adminHandlers(parts: AdminParts): UntypedServiceImplementation {
       return planFor(await transfers.plan(request), viewFor(call));
     }),
     Transfer: unary((request: v1.ITransferRequest) => transfers.begin(request)),
+    GetLock: unary(async (request: v1.IGetLockRequest) => {
+      await replica.readBarrier(deadline());
+      return getLock(replica.state, request);
+    }),
+    RecallLock: unary((recallLock: v1.IRecallLock) => {
+      requireLocksByName(replica.state);
+      return command({ recallLock });
+    }),
     CancelOperation: unary((request: v1.IOperationRequest) => transfers.cancel(request)),
     CloseHandle: unary((request: v1.IForceClose) => closeHandle(parts, request, world.sleep)),
     MoveLeader: unary((request: v1.IMoveLeaderRequest) => {

@@ -80,7 +80,7 @@ function waiter(state: StateView, sessionId: number): { sessionId: number; who: 
 }
 
 /** The session's authenticated user, or else its client name. */
-function nameOf(session: SessionRecord | undefined): string {
+export function nameOf(session: SessionRecord | undefined): string {
   const { principal, clientName, id } = session ?? {};
   const person = principal && principal !== "anonymous" ? principal.replace(/^user:/, "") : "";
   return domainClientOf(session)?.user || person || clientName || `session ${id ?? "?"}`;

@@ -20,6 +20,8 @@ export interface AdminCalls {
   ListKeys: [v1.IListKeysRequest, Decoded<v1.IListKeysReply>];
   RemoveServer: [v1.IRemoveServerRequest, Decoded<v1.IRemoveServerReply>];
   RemoveKeys: [v1.IRemoveKeys, Decoded<v1.ICommandResult>];
+  GetLock: [v1.IGetLockRequest, Decoded<v1.INamedLockState>];
+  RecallLock: [v1.IRecallLock, Decoded<v1.ICommandResult>];
   DropIntents: [v1.IDropIntents, Decoded<v1.ICommandResult>];
   ListFailovers: [v1.IListRecordsRequest, Decoded<v1.IListFailoversReply>];
   ListOperations: [v1.IListRecordsRequest, Decoded<v1.IListOperationsReply>];

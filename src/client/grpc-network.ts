@@ -4,6 +4,7 @@ import { type Client, connectivityState, credentials, Metadata } from "@grpc/grp
 import type { ChannelCredentials, ServiceError, VerifyOptions } from "@grpc/grpc-js";
 import { dialTcp, type TwoWayCall, type TwoWayMethod } from "../rpc/tcp-dial.js";
 import type { Clock } from "../runtime/api.js";
+import type { Watchdog } from "../watchdog/program-watchdog.js";
 import {
   type ChannelSecurity,
   noSecurity,
@@ -64,7 +65,12 @@ export class GrpcClientNetwork implements ClientNetwork {
   readonly #closing = new AbortController();
 
   /** `metadata` goes with each stream for calls, and only gRPC carries it. */
-  constructor(clock: Clock, security: ChannelSecurity = noSecurity, metadata?: Metadata) {
+  constructor(
+    clock: Clock,
+    security: ChannelSecurity = noSecurity,
+    metadata?: Metadata,
+    readonly watchdog?: Watchdog,
+  ) {
     this.#clock = clock;
     this.#security = security;
     this.#metadata = metadata;

@@ -14,6 +14,7 @@ import { realClock } from "../runtime/clock.js";
 import { liveScheduler } from "../runtime/live-scheduler.js";
 import { nullLog, nullMeter } from "../runtime/null.js";
 import { realRandom } from "../runtime/random.js";
+import { programWatchdog } from "../watchdog/program-watchdog.js";
 import { SessionEngine } from "./engine.js";
 import { clientSecurity, GrpcClientNetwork } from "./grpc-network.js";
 import type { KeyServerOptions } from "./key-server.js";
@@ -23,6 +24,7 @@ import { Session } from "./session.js";
 import type { ClientNetwork } from "./transport-api.js";
 import { WitnessWatcher } from "./witness.js";
 
+export type { Watchdog } from "../watchdog/program-watchdog.js";
 export { ErrorCode, HoldfastError } from "../wire/errors.js";
 export { v1 } from "../wire/index.js";
 export { Access, type AccessOption, type DispositionOption, type KindOption } from "./access.js";
@@ -36,6 +38,7 @@ export type { KeyServer, KeyServerOptions } from "./key-server.js";
 export { NOT_DONE, RequestFailed } from "./key-values.js";
 export { ResumeKeys, type KeyCallOptions, type KeyLifetime, type OnceOptions } from "./keys.js";
 export type { ClientOptions, ClientTls, ClientTlsFiles } from "./options.js";
+export type { LockHolder, ObserveOptions } from "./lock-observers.js";
 export type { NamedLock, NamedLockOptions } from "./named-lock.js";
 export type { NewFile } from "./new-directory.js";
 export type { Outcome } from "./outcomes.js";
@@ -52,7 +55,7 @@ export type { Content, ReadableFile, WriteContentOptions } from "./write-content
 export async function connect(options: ClientOptions): Promise<Session> {
   resolveOptions(options);
   const runtime = processRuntime();
-  const network = new GrpcClientNetwork(runtime.clock, clientSecurity(options.tls));
+  const network = networkOf(runtime, options);
   return connectOver(network, runtime, options, () => network.close());
 }
 
@@ -79,8 +82,12 @@ export async function connectOver(
 export function connectKeys(options: ClientOptions & KeyServerOptions): ResumeKeys {
   const runtime = processRuntime();
   const settings = resolveOptions(options);
-  const network = new GrpcClientNetwork(runtime.clock, clientSecurity(options.tls));
+  const network = networkOf(runtime, options);
   return new ResumeKeys(network, runtime, settings, options, () => network.close());
+}
+
+function networkOf({ clock }: Runtime, { tls }: ClientOptions): GrpcClientNetwork {
+  return new GrpcClientNetwork(clock, clientSecurity(tls), undefined, programWatchdog(tls));
 }
 
 /** Clock, timers and randomness of this process; timers keep it alive while calls wait. */

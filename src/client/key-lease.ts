@@ -16,6 +16,8 @@ export interface KeyLeaseOptions {
   readonly server: string;
   readonly incarnation: number;
   readonly leaseMs: number;
+  /** Of the secret that the server's watchdog has. */
+  readonly endDigest?: Uint8Array | null;
   /** The addresses that the program has named. They may be a load balancer's. */
   readonly nodes: readonly string[];
   readonly dialTimeoutMs: number;
@@ -137,10 +139,10 @@ export class KeyLease {
 
   #send(coordinators: readonly Coordinator[]): void {
     const sequence = this.#term.sent(this.#runtime.clock.monotonicMs());
-    const { server: node, incarnation, leaseMs } = this.#options;
+    const { server: node, incarnation, leaseMs, endDigest = null } = this.#options;
     for (const coordinator of coordinators) {
       coordinator.ungranted++;
-      coordinator.stream?.send({ node, incarnation, sequence, leaseMs, forward: this.#forwards });
+      coordinator.stream?.send({ node, incarnation, sequence, leaseMs, endDigest, forward: this.#forwards });
     }
   }
 

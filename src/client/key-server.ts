@@ -27,6 +27,11 @@ export interface KeyServerOptions {
   readonly address?: string;
   /** How long it may be silent before its keys move, from 1,000 to 60,000. Choose more than its longest pause. */
   readonly leaseMs?: number;
+  /**
+   * A small child process reports the end of this one, and the keys move at once. Default false, because a dead process's last
+   * request to a database may still be on its way: have the database check the epoch.
+   */
+  readonly watchdog?: boolean;
   /** Required for `once`. */
   readonly resolve?: ResolveEffect;
   /** A key has come to this server, by a failover, a transfer or its own claim. It may be told twice. */

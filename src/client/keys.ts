@@ -6,6 +6,7 @@ import { LEAVING, MEMBERS_EVERY_MS } from "../wire/lease-term.js";
 import { limits } from "../wire/limits.js";
 import { checkBytes, checkedDeadline, checkFunction, checkText, invalid } from "./arguments.js";
 import { CoordinatorLink, type LinkSettings } from "./coordinator-link.js";
+import { EndWatch } from "./end-watch.js";
 import { hasCode, KeyCommands, type OwnedKey } from "./key-commands.js";
 import { KeyLease } from "./key-lease.js";
 import { KeyQueues } from "./key-queues.js";
@@ -68,6 +69,7 @@ export class ResumeKeys {
   #registered: Promise<KeyLease> | null = null;
   #lease: KeyLease | null = null;
   #watch: KeyWatch | null = null;
+  #endWatch: EndWatch | null = null;
   #membersTimer: Timer | null = null;
   #state: "open" | "leaving" | "closed" = "open";
 
@@ -301,6 +303,7 @@ export class ResumeKeys {
     this.#recoveries.close();
     this.#watch?.close();
     this.#lease?.close();
+    this.#endWatch?.close();
     this.#link.close();
     this.#onEnd();
   }
@@ -343,8 +346,10 @@ export class ResumeKeys {
     const { node, revision } = await this.#registerNode(cluster.revision ?? 0, atMs);
     if (this.#state === "closed") throw new HoldfastError(ErrorCode.CANCELLED, "the connection was closed");
     const { server, onGain, onRecall, resolve, onLeaseExpired, onLeaseLost } = this.#server;
+    if (this.#server.watchdog) this.#endWatch = new EndWatch(this.#network, this.#runtime.random, server);
     const lease = new KeyLease(this.#network, this.#runtime, {
       server,
+      endDigest: this.#endWatch?.digest ?? null,
       incarnation: this.#owner.nodeIncarnation,
       leaseMs: node?.leaseMs || limits.leaseMsDefault,
       nodes: this.#settings.nodes,
@@ -392,6 +397,7 @@ export class ResumeKeys {
     const voters = (members ?? []).flatMap(({ learner, grpcAddress }) => (!learner && grpcAddress) || []);
     if (voters.length > 0) {
       const isOrdered = (cluster?.level ?? 0) >= ORDERED_VERSION;
+      this.#endWatch?.reportTo([...this.#settings.nodes, ...voters]);
       this.#lease?.setCoordinators(voters, isOrdered);
       this.#link.leavesStalledNodes = isOrdered;
       this.#commands.hasLifetimes = (cluster?.level ?? 0) >= LIFETIMES_VERSION;

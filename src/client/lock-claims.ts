@@ -3,8 +3,10 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
 import type { SessionEngine } from "./engine.js";
+import { EndWatch } from "./end-watch.js";
 import { LockLease, LockLeases } from "./lock-lease.js";
 import { LockLink } from "./lock-link.js";
+import { LockObservers } from "./lock-observers.js";
 import type { LockHeld, LockWanted } from "./named-lock.js";
 
 /** A node has a third of the lock's timeout to respond, within these bounds. */
@@ -23,16 +25,23 @@ class Claim {
   unanswered = 0;
   /** Ends the pause of its wait. */
   wake = () => {};
+  #recall: AbortController | null = null;
 
   constructor(
     readonly name: string,
     readonly holder: string,
     readonly lease: LockLease,
   ) {}
+
+  /** Most holders never ask for it, and are never recalled. */
+  recall(): AbortController {
+    return (this.#recall ??= new AbortController());
+  }
 }
 
 /** Takes, renews and releases a session's named locks (semantics.md F11). */
 export class LockClaims {
+  readonly observers: LockObservers;
   readonly #engine: SessionEngine;
   readonly #link: LockLink;
   readonly #leases: LockLeases;
@@ -43,7 +52,10 @@ export class LockClaims {
   readonly #releases = new Set<Promise<void>>();
   #holderPrefix = "";
   #holders = 0;
+  #endWatch: EndWatch | null = null;
   #isRenewing = false;
+  /** A notice has come during a renewal, whose response may be older. */
+  #renewsAgain = false;
   #isClosed = false;
 
   constructor(engine: SessionEngine) {
@@ -53,8 +65,10 @@ export class LockClaims {
       onNotice: (notice) => this.#noticed(notice),
       onLost: () => {
         for (const claim of this.#claims.values()) if (claim.isQueued) requeue(claim);
+        this.observers.linkLost();
       },
     });
+    this.observers = new LockObservers(this.#link, engine.runtime, engine.settings.deadlineMs);
   }
 
   /** Null: another client holds the lock, and the call was not to wait. */
@@ -67,7 +81,8 @@ export class LockClaims {
         if (await this.#untilGivenUp(claim, wanted)) {
           claim.lease.granted();
           this.#leases.add(claim.lease, () => true);
-          return { token: claim.token, lease: claim.lease, release: () => this.#release(claim) };
+          const { token, lease } = claim;
+          return { token, lease, recall: () => claim.recall(), release: () => this.#release(claim) };
         }
       } catch (thrown) {
         const { code } = HoldfastError.from(thrown);
@@ -83,6 +98,7 @@ export class LockClaims {
 
   endWaits(): void {
     this.#isClosed = true;
+    this.observers.close();
     for (const giveUp of this.#giveUps) giveUp(sessionClosed());
   }
 
@@ -96,6 +112,15 @@ export class LockClaims {
   stop(): void {
     this.#link.stop();
     this.#leases.stop();
+    this.#endWatch?.close();
+  }
+
+  /** The watchdog has its order before the cluster has the request. */
+  #endDigest(): Uint8Array {
+    const { network, runtime, connection } = this.#engine;
+    this.#endWatch ??= new EndWatch(network, runtime.random);
+    this.#endWatch.reportTo(connection.endpoints.order());
+    return this.#endWatch.digest;
   }
 
   #newClaim({ name, timeoutMs }: LockWanted): Claim {
@@ -141,7 +166,7 @@ export class LockClaims {
   }
 
   /** False: the lock is not certain for any time. */
-  async #acquire(claim: Claim, { shared, waits, timeoutMs }: LockWanted): Promise<boolean> {
+  async #acquire(claim: Claim, { shared, waits, timeoutMs, value, watchdog }: LockWanted): Promise<boolean> {
     const { info, connection, settings } = this.#engine;
     const { name, holder, lease } = claim;
     const acquireNamedLock: v1.IAcquireNamedLock = {
@@ -153,6 +178,8 @@ export class LockClaims {
       sessionId: info?.sessionId ?? 0,
       clientGuid: connection.clientGuid,
       closeMyOrphans: settings.identity !== "",
+      value: value || null,
+      endDigest: watchdog ? this.#endDigest() : null,
     };
     const call = {
       body: { acquireNamedLock },
@@ -186,8 +213,10 @@ export class LockClaims {
     if (!waits) requeue(claim);
   }
 
-  #noticed({ holder, token }: v1.ILockNotice): void {
+  #noticed({ holder, token, observer, view }: v1.ILockNotice): void {
+    if (view) return this.observers.noticed(observer ?? 0, view);
     const claim = this.#claims.get(holder ?? "");
+    this.#renewsAgain ||= !holder;
     if (!holder) void this.#renew();
     if (claim === undefined) return;
     claim.token ||= token ?? 0;
@@ -197,11 +226,14 @@ export class LockClaims {
   async #renew(): Promise<void> {
     if (this.#isRenewing) return;
     this.#isRenewing = true;
+    this.#renewsAgain = false;
+    this.#endWatch?.reportTo(this.#engine.connection.endpoints.order());
     const claims = [...this.#claims.values()];
     const calls: Promise<void>[] = [];
     while (claims.length > 0) calls.push(this.#renewSome(claims.splice(0, limits.renewalsPerCallMax)));
     await Promise.allSettled(calls);
     this.#isRenewing = false;
+    if (this.#renewsAgain) void this.#renew();
   }
 
   async #renewSome(claims: readonly Claim[]): Promise<void> {
@@ -216,18 +248,20 @@ export class LockClaims {
       if (claim === undefined || claim.isOver || status.expiring) continue;
       if (tokens[i] === 0) this.#heard(claim, status, sentAtMs);
       else if (status.token === claim.token) claim.lease.confirm(sentAtMs);
-      else this.#lose(claim);
+      else this.#lose(claim, status.revoked === true);
+      if (status.recalled || status.revoked) claim.recall().abort(recalled(claim.name));
     }
   }
 
-  #lose(claim: Claim): void {
+  /** A revoked claim stays until its timeout, and the program's release ends it sooner. */
+  #lose(claim: Claim, isRevoked: boolean): void {
     const { lease, name } = claim;
     lease.check();
     const text = `lock ${name} was taken away by an operator, or by the next run of this program`;
     lease.lose(
       new HoldfastError(ErrorCode.FILE_FORCED_CLOSED, text, { next: "stop, and take the lock again" }),
     );
-    this.#forget(claim);
+    if (!isRevoked) this.#forget(claim);
   }
 
   #forget(claim: Claim): void {
@@ -291,5 +325,11 @@ function sessionClosed(): HoldfastError {
 function cancelled({ name, signal }: LockWanted): HoldfastError {
   return new HoldfastError(ErrorCode.CANCELLED, `the wait for lock ${name} was aborted`, {
     cause: signal?.reason,
+  });
+}
+
+function recalled(name: string): HoldfastError {
+  return new HoldfastError(ErrorCode.CANCELLED, `an operator has asked for lock ${name}`, {
+    next: "finish, and release it",
   });
 }

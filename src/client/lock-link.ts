@@ -84,6 +84,11 @@ export class LockLink {
     return null;
   }
 
+  /** Sends a request that concerns only the present stream, if there is one. */
+  tell(body: v1.IFileRequest): void {
+    if (!this.#isStopped) this.#link?.ask(body).catch(() => undefined);
+  }
+
   stop(): void {
     this.#isStopped = true;
     this.#link?.close();

@@ -1,10 +1,11 @@
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
-import { checkedLockTimeout, parseLockName } from "../wire/named-locks.js";
+import { checkedLockTimeout, checkedLockValue, parseLockName, VALUES_NEED_14 } from "../wire/named-locks.js";
 import { checkedDeadline, checkText } from "./arguments.js";
 import type { SessionEngine } from "./engine.js";
 import { FileLocks } from "./file-lock.js";
 import { LockClaims } from "./lock-claims.js";
 import type { LockLease } from "./lock-lease.js";
+import type { LockHolder, ObserveOptions } from "./lock-observers.js";
 
 /** How to take a named lock. */
 export interface NamedLockOptions {
@@ -16,6 +17,13 @@ export interface NamedLockOptions {
   readonly deadlineMs?: number;
   /** Gives the call up when it fires. */
   readonly signal?: AbortSignal;
+  /** What `observe` yields while this program has the lock, such as its address. At most 1,024 bytes. */
+  readonly value?: string;
+  /**
+   * A small child process reports the end of this one, and the lock passes on at once. Default false, because a dead process's last
+   * request to a database may still be on its way: have the database check the token.
+   */
+  readonly watchdog?: boolean;
 }
 
 /** A named lock that this program holds. */
@@ -28,6 +36,8 @@ export interface NamedLock {
    * when the session is closed. `release` does not abort it.
    */
   readonly lost: AbortSignal;
+  /** Aborts when an operator asks for the lock with `holdfast transfer --lock`: finish, and release it. */
+  readonly recalled: AbortSignal;
   /** How much longer the lock is certain without a further word from the cluster. Zero once it is lost or released. */
   leftMs(): number;
   /** Never rejects, and may be repeated. Without a cluster it waits no longer than the lock lasts. */
@@ -44,12 +54,16 @@ export interface LockWanted {
   /** On the monotonic clock. */
   readonly untilMs: number;
   readonly signal: AbortSignal | undefined;
+  readonly value: string;
+  readonly watchdog: boolean;
 }
 
 /** A lock that was granted. */
 export interface LockHeld {
   readonly token: number;
   readonly lease: LockLease;
+  /** Absent for the lock on a file, which is never recalled. */
+  readonly recall?: () => AbortController;
   /** Never rejects. */
   release(): Promise<void>;
 }
@@ -82,16 +96,32 @@ export class NamedLocks {
       timeoutMs: checkedLockTimeout(options.timeoutMs ?? info?.timeoutMs ?? 0, "timeoutMs"),
       untilMs: runtime.clock.monotonicMs() + deadlineMs,
       signal: options.signal,
+      value: options.value === undefined ? "" : checkedLockValue(options.value),
+      watchdog: options.watchdog === true,
     };
     if (lockName !== null && (info?.locksByName || this.#wasRaised))
       return this.#granted(name, await this.#claims.take(wanted));
+    if (lockName === null && wanted.value !== "") throw HoldfastError.fromDetail(VALUES_NEED_14);
+    let held: LockHeld | null;
     try {
-      return this.#granted(name, await this.#files.take(wanted, lockName));
+      // With a value, the call only shows whether the cluster has reached version 14 meanwhile.
+      held = await this.#files.take({ ...wanted, waits: waits && wanted.value === "" }, lockName);
     } catch (thrown) {
       if (lockName === null || HoldfastError.from(thrown).code !== ErrorCode.NOT_SUPPORTED) throw thrown;
       this.#wasRaised = true;
       return this.#granted(name, await this.#claims.take(wanted));
     }
+    if (wanted.value !== "") {
+      await held?.release();
+      throw HoldfastError.fromDetail(VALUES_NEED_14);
+    }
+    if (wanted.watchdog)
+      this.#engine.network.watchdog?.warn("it serves only named locks, from cluster version 14 on");
+    return this.#granted(name, held);
+  }
+
+  observe(name: string, options: ObserveOptions): AsyncIterable<LockHolder | null> {
+    return this.#claims.observers.observe(name, options);
   }
 
   /** The session begins to end: its holders are told, and its waits fail. */
@@ -115,6 +145,7 @@ export class NamedLocks {
     if (held === null) return null;
     const { token, lease } = held;
     let released: Promise<void> | null = null;
+    let recall: AbortController | undefined;
     this.#held.add(lease);
     const release = () => {
       this.#held.delete(lease);
@@ -126,6 +157,9 @@ export class NamedLocks {
       // Most short holders never ask for the signal.
       get lost() {
         return lease.lost;
+      },
+      get recalled() {
+        return (recall ??= held.recall?.() ?? new AbortController()).signal;
       },
       leftMs: () => (released === null ? lease.leftMs : 0),
       release,

@@ -13,6 +13,7 @@ import type { SessionEvents } from "./events.js";
 import { basicInfoOf, type FileAttributes, Handle } from "./handle.js";
 import { HandleState } from "./handle-state.js";
 import { listEntries } from "./listing.js";
+import type { LockHolder, ObserveOptions } from "./lock-observers.js";
 import { type NamedLock, type NamedLockOptions, NamedLocks } from "./named-lock.js";
 import { type DirectoryOptions, makeFilledDirectory, type NewFile } from "./new-directory.js";
 import type { Outcome } from "./outcomes.js";
@@ -133,6 +134,14 @@ export class Session {
   /** Takes the lock of this name if it is free now; null if another client holds it or waits for it. */
   tryLock(name: string, options: NamedLockOptions = {}): Promise<NamedLock | null> {
     return this.#locks.take(name, options, false);
+  }
+
+  /**
+   * Yields the present holder of a named lock, or null, and then each change, until the session is closed. Holders that come and go
+   * while the library changes its node may be left out. A token is never older than one that was yielded before.
+   */
+  observe(name: string, options: ObserveOptions = {}): AsyncIterable<LockHolder | null> {
+    return this.#locks.observe(name, options);
   }
 
   /** Opens "share:/path". */

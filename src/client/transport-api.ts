@@ -1,3 +1,4 @@
+import type { Watchdog } from "../watchdog/program-watchdog.js";
 import type { v1 } from "../wire/index.js";
 
 /**
@@ -37,6 +38,8 @@ export interface ClientNetwork {
     request: v1.IWatchRequest,
     events: StreamEvents<v1.IWatchResponse>,
   ): ClientStream<never>;
+  /** Without it, the option `watchdog` only gives a warning. */
+  readonly watchdog?: Watchdog | undefined;
 }
 
 /** Receives what a stream brings; `onClosed` comes exactly once, last. */

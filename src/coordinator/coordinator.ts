@@ -132,6 +132,8 @@ export class Coordinator {
       }),
       replica.onResync((revision) => this.hub.resync(revision)),
       replica.onPeerFrame((from, frame) => {
+        const ended = frame.heartbeat?.ended;
+        if (ended) return void this.processEnded(ended.node ?? "", ended.secret ?? new Uint8Array(0));
         if (frame.heartbeat) return this.relay.received(from, frame.heartbeat);
         if (!frame.leaseRevoked) return;
         if (frame.leaseRevoked.stop) return this.fencing.received(from, frame.leaseRevoked);
@@ -386,6 +388,14 @@ export class Coordinator {
     if (request.forward && supports(this.replica.state.cluster(), "orderedKeys"))
       this.relay.forward(request, respond);
     else respond(this.heartbeat(request));
+  }
+
+  /** A watchdog's report from outside. That of a foreign file server may reach only one node, so all members are told. */
+  async reportEnd(node: string, secret: Uint8Array): Promise<void> {
+    if (node === "") return this.locks.processEnded(secret);
+    if (this.replica.state.node(node)?.foreign) this.relay.toOthers({ ended: { node, secret } });
+    const rejected = this.processEnded(node, secret);
+    if (rejected !== null) throw HoldfastError.fromDetail(rejected);
   }
 
   /** A node's watchdog says that the node's process has ended. Answers why it is not believed, or null. */

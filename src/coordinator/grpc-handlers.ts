@@ -89,11 +89,12 @@ export function coordinatorHandlers(coordinator: Coordinator, clock: Clock): Unt
     }) satisfies handleBidiStreamingCall<v1.IHeartbeatRequest, v1.IHeartbeatResponse>,
     reportEnd: ((call, callback) => {
       const { node, secret } = call.request;
-      const rejected =
-        rejectOtherName(subjectOf(call), node ?? "", "ReportEnd") ??
-        coordinator.processEnded(node ?? "", secret ?? new Uint8Array(0));
-      if (rejected === null) callback(null, {});
-      else callback(toServiceError(HoldfastError.fromDetail(rejected)));
+      const stranger = node ? rejectOtherName(subjectOf(call), node, "ReportEnd") : null;
+      if (stranger !== null) return callback(toServiceError(HoldfastError.fromDetail(stranger)));
+      coordinator.reportEnd(node ?? "", secret ?? new Uint8Array(0)).then(
+        () => callback(null, {}),
+        (error: unknown) => callback(toServiceError(error)),
+      );
     }) satisfies Unary<v1.IEndReport, v1.IEndReply>,
     watch: ((call) => serveWatch(coordinator, call)) satisfies handleServerStreamingCall<
       v1.IWatchRequest,

@@ -40,10 +40,14 @@ export class HeartbeatRelay {
     const id = ++this.lastId;
     const timer = this.runtime.scheduler.after(VERDICT_TIMEOUT_MS, () => this.timedOut(id));
     this.waiting.set(id, { request, respond, timer, responses: new Map() });
-    // Learners too: this member may not have heard yet that one has its vote.
-    for (const { raftId } of this.replica.state.members())
-      if (raftId !== this.config.raftId) this.replica.sendToPeer(raftId, { heartbeat: { id, request } });
+    this.toOthers({ id, request });
     this.count(id, this.config.raftId, this.promise(request));
+  }
+
+  /** Learners too: this member may not have heard yet that one has its vote. */
+  toOthers(heartbeat: v1.IForwardedHeartbeat): void {
+    for (const { raftId } of this.replica.state.members())
+      if (raftId !== this.config.raftId) this.replica.sendToPeer(raftId, { heartbeat });
   }
 
   received(from: number, { id, request, response }: v1.IForwardedHeartbeat): void {

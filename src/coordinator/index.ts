@@ -11,3 +11,4 @@ export { Witness, type WitnessDeps, type WitnessSink } from "./witness.js";
 export { witnessHandlers } from "./witness-handlers.js";
 export { planTransfer, requireShare, unknownNode } from "./transfer-plan.js";
 export { Transfers, type TransferDeps } from "./transfers.js";
+export { lockNamed } from "./named-locks/service.js";

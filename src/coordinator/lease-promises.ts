@@ -1,8 +1,8 @@
-import { createHash } from "node:crypto";
 import type { Clock } from "../runtime/api.js";
 import type { NodeRecord, StateView } from "../state/index.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
+import { endDigestOf } from "../wire/named-locks.js";
 import type { CoordinatorConfig } from "./config.js";
 import { MEMBERS_EVERY_MS } from "../wire/lease-term.js";
 import { hex } from "../wire/format.js";
@@ -203,7 +203,7 @@ export class LeasePromises {
     const known = this.promised.get(name);
     if (known === undefined || known.endDigest === "")
       return errorDetail(ErrorCode.UNKNOWN_NODE, `no process of node ${name} with a watchdog is known here`);
-    const shown = hex(createHash("sha256").update(secret).digest());
+    const shown = hex(endDigestOf(secret));
     if (shown !== known.endDigest)
       return errorDetail(
         ErrorCode.PERMISSION_DENIED,

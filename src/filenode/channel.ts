@@ -67,7 +67,8 @@ export class Channel implements SessionChannel {
   }
 
   call(request: v1.IFileRequest, from: CallOrigin = this.peer, trail?: Trail): Promise<v1.IFileResponse> {
-    if (request.acquireNamedLock ?? request.releaseNamedLock ?? request.renewNamedLocks)
+    const { acquireNamedLock, releaseNamedLock, renewNamedLocks, observeNamedLock } = request;
+    if (acquireNamedLock ?? releaseNamedLock ?? renewNamedLocks ?? observeNamedLock)
       return this.onNamedLocks(request);
     const { owned } = this;
     const handleId = owned && handleToTakeIn(owned, this, request);
@@ -81,7 +82,7 @@ export class Channel implements SessionChannel {
 
   private async onNamedLocks(request: v1.IFileRequest): Promise<v1.IFileResponse> {
     const id = request.id ?? 0;
-    const { acquireNamedLock, releaseNamedLock, renewNamedLocks } = request;
+    const { acquireNamedLock, releaseNamedLock, renewNamedLocks, observeNamedLock } = request;
     try {
       if (this.closed) throw connectionGone();
       const locks = (this.namedLocks ??= this.core.locks.connect(this.peer, (namedLock) =>
@@ -90,6 +91,7 @@ export class Channel implements SessionChannel {
       if (acquireNamedLock) return { id, namedLocks: { statuses: [await locks.acquire(acquireNamedLock)] } };
       if (renewNamedLocks)
         return { id, namedLocks: { statuses: await locks.renew(renewNamedLocks.holders ?? []) } };
+      if (observeNamedLock) return { id, lockView: await locks.observe(observeNamedLock) };
       await locks.release(releaseNamedLock ?? {});
       return { id, done: {} };
     } catch (thrown) {

@@ -1,4 +1,3 @@
-import { createHash } from "node:crypto";
 import { statfs } from "node:fs/promises";
 import { LOCAL_TYPES } from "../vfs/local-storage.js";
 import type { Replica } from "../replica/api.js";
@@ -6,6 +5,7 @@ import type { Random } from "../runtime/api.js";
 import type { NodeConfig } from "./config.js";
 import { WatchdogLink } from "../watchdog/link.js";
 import type { NodeWord } from "../watchdog/protocol.js";
+import { endDigestOf } from "../wire/named-locks.js";
 
 /** What lets a watchdog report the end of this process. */
 export interface WatchdogClient {
@@ -39,7 +39,7 @@ export function watchdogClient(config: NodeConfig, replica: Replica, random: Ran
   });
   let link: WatchdogLink | null = null;
   return {
-    endDigest: createHash("sha256").update(secret).digest(),
+    endDigest: endDigestOf(secret),
     begin() {
       // A node registers after its shares were mounted, and again after a remount.
       const found = (local = new Set());

@@ -2,6 +2,7 @@ import type { Index, RaftStatus, RaftId } from "../raft/index.js";
 import type { StateView } from "../state/index.js";
 import type { Revocations } from "../storage/index.js";
 import type { v1 } from "../wire/index.js";
+import type { LockName } from "../wire/named-locks.js";
 import type { Budget } from "./reservations.js";
 import { type Condition } from "../wire/conditions.js";
 
@@ -40,6 +41,8 @@ export interface Replica {
   clusterTimeMs(): number;
   /** Events after application, in order. The returned function ends it. */
   onEvents(listener: (events: readonly v1.IEvent[], revision: Index) => void): () => void;
+  /** The named locks that an entry has given a holder or taken one from, before the next entry is applied. */
+  onLockChanges(listener: (changed: readonly LockName[], revision: Index) => void): () => void;
   /** After a snapshot was installed, events were skipped: everything derived from them must be loaded again. */
   onResync(listener: (revision: Index) => void): () => void;
   onRoleChange(listener: (status: LeaderInfo) => void): () => void;

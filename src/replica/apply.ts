@@ -40,12 +40,13 @@ function apply(member: Member, entry: Entry): void {
   if (member.dead !== null) return;
   const applied = applyEntry(member, entry);
   if (applied instanceof HoldfastError) return fail(member, applied);
-  const { record, result, events, ofMembers } = applied;
+  const { record, result, events, changedLocks, ofMembers } = applied;
   const { clock, book, raftId, boot } = member;
   if (ofMembers) linkMembers(member);
   // Before the events: a call may be parked and ended in one entry, and its caller has to know what it waits for.
   if (record?.origin === raftId && record.originBoot === boot) book.settle(record.proposal, result);
   if (events.length > 0) member.onEvents.emit(events, entry.index);
+  if (changedLocks?.length) member.onLocks.emit(changedLocks, entry.index);
   if (ofMembers || events.some((event) => isUrgent(event, member.config.name)))
     hastenCommit(member, entry.index);
   book.termApplied(entry.term);
@@ -98,7 +99,13 @@ export function applyEntry(to: AppliedTo, entry: Entry): EntryApplied | Holdfast
   to.time.applied(clusterTimeMs);
   const applied = command === null ? MALFORMED : to.machine.apply(command, { index, clusterTimeMs });
   const ofMembers = MEMBER_KINDS.has(commandKind(record.command));
-  return { result: applied.result, events: applied.events, record, ofMembers };
+  return {
+    result: applied.result,
+    events: applied.events,
+    changedLocks: applied.changedLocks,
+    record,
+    ofMembers,
+  };
 }
 
 /**

@@ -10,8 +10,8 @@ export interface Growth {
   readonly of: "keys" | "outcome" | "other";
 }
 
-/** By field number: BeginEffect, ClaimKey, StoreKey, Batch, AcquireLock and ReleaseLock. What these add depends on their fields. */
-const DECODED = new Set([41, 60, 61, 100, 110, 111]);
+/** By field number: BeginEffect, ClaimKey, StoreKey, Batch, AcquireLock, ReleaseLock and EndLockProcess. Their fields decide. */
+const DECODED = new Set([41, 60, 61, 100, 110, 111, 116]);
 const DEFINE_SHARE = 8;
 const NONE: Growth = { bytes: 0, of: "other" };
 
@@ -43,7 +43,12 @@ function byFields(command: Command, state: StateView): Growth {
   const { claimKey, storeKey, beginEffect, batch } = command;
   const ofKeys = (bytes: number): Growth => ({ bytes, of: "keys" });
   const holder = command.acquireLock?.claim ?? command.releaseLock;
-  if (holder) return state.lockClaim(holder.id) ? NONE : { bytes: 2 * RECORD_BYTES, of: "other" };
+  const ofLock: Growth = {
+    bytes: 2 * RECORD_BYTES + (command.acquireLock?.claim?.value.length ?? 0),
+    of: "other",
+  };
+  if (holder) return state.lockClaim(holder.id) ? NONE : ofLock;
+  if (command.endLockProcess) return state.hasLockClaimsOf(command.endLockProcess.processId) ? NONE : ofLock;
   if (storeKey) return ofKeys(storeKey.state.length - (state.key(storeKey.key)?.state?.length ?? 0));
   if (beginEffect && !beginEffect.effect?.key) return NONE;
   if (batch || (claimKey && state.key(claimKey.key))) return NONE;

@@ -5,6 +5,7 @@ import type { StateMachine } from "../state/index.js";
 import type { Introductions, PeerEvents, Transport } from "../transport/api.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
+import type { LockName } from "../wire/named-locks.js";
 import type { LeaderInfo } from "./api.js";
 import { ApplyQueue } from "./apply-queue.js";
 import { ClusterTime } from "./cluster-time.js";
@@ -124,6 +125,7 @@ export class Member {
 
   // Listeners of the floors above.
   readonly onEvents = new Listeners<[events: readonly v1.IEvent[], revision: Index]>();
+  readonly onLocks = new Listeners<[changed: readonly LockName[], revision: Index]>();
   readonly onResync = new Listeners<[revision: Index]>();
   readonly onRole = new Listeners<[info: LeaderInfo]>();
   readonly onFrame = new Listeners<[from: RaftId, frame: v1.IPeerFrame]>();

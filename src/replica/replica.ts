@@ -4,6 +4,7 @@ import type { Runtime } from "../runtime/api.js";
 import type { StateMachine, StateView } from "../state/index.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
+import type { LockName } from "../wire/named-locks.js";
 import type {
   LeaderInfo,
   MemberChange,
@@ -144,6 +145,10 @@ export class ReplicaNode implements Replica {
 
   onEvents(listener: (events: readonly v1.IEvent[], revision: Index) => void): () => void {
     return this.member.onEvents.add(listener);
+  }
+
+  onLockChanges(listener: (changed: readonly LockName[], revision: Index) => void): () => void {
+    return this.member.onLocks.add(listener);
   }
 
   onResync(listener: (revision: Index) => void): () => void {

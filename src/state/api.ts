@@ -1,5 +1,6 @@
 import type { Command } from "../wire/decoded.js";
 import type { v1 } from "../wire/index.js";
+import type { LockName } from "../wire/named-locks.js";
 import type { DirtyRecord } from "./row.js";
 import type {
   ClusterRecord,
@@ -46,6 +47,8 @@ export interface ApplyContext {
 export interface Applied {
   readonly result: v1.ICommandResult;
   readonly events: readonly v1.IEvent[];
+  /** Named locks that have got or lost a holder. That is no event, because events are kept, and locks change too often. */
+  readonly changedLocks?: readonly LockName[] | undefined;
 }
 
 /**

@@ -75,7 +75,9 @@ export const EventKind = {
   lockPrepare: "lock-prepare",
   /** A waiter has got a named lock, or lost its place (`handle_id`): [the node where it has asked]. */
   lockWaitEnded: "lock-wait-ended",
-  /** A named lock has ended at its timeout (`handle`). */
+  /** An operator has asked the holder of a named lock to release it, or has ended its renewals (`handle`). */
+  lockRecalled: "lock-recalled",
+  /** A named lock has ended at its timeout, or with its holder's process (`handle`). */
   lockExpired: "lock-expired",
   /** An operator, or the next run of its program, has ended a claim to a named lock (`handle`). */
   lockClosed: "lock-closed",

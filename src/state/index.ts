@@ -10,3 +10,4 @@ export { isInItem, movesKeys } from "./rules/key-items.js";
 export { certificateOf, groupOf, isPeerOf } from "./steps/placement.js";
 export { REVISIONS_PASSED } from "./steps/tokens.js";
 export { isRetryable } from "./steps/reply-cache.js";
+export { lockKey } from "./tables/named-locks.js";

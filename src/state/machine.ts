@@ -28,7 +28,7 @@ class Machine extends View implements StateMachine {
     result.revision ??= context.index;
     this.touched.note(tx.events, context.index);
     this.directories.note(tx.events, context.index);
-    return { result, events: tx.events };
+    return { result, events: tx.events, changedLocks: tx.changedLocks };
   }
 
   takeDirty(): DirtyRecord[] {

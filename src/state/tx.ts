@@ -1,6 +1,6 @@
 import { errorDetail, type ErrorCode, type ErrorExtras } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
-import { lockNameOf } from "../wire/named-locks.js";
+import { type LockName, lockNameOf } from "../wire/named-locks.js";
 import type { EventKind } from "./events.js";
 import { bytesOf, type Id } from "./ids.js";
 import type { Store } from "./store.js";
@@ -26,7 +26,9 @@ export class Tx {
   /** Files that were changed, or may have been: after the command the leases of their directories end. */
   changed: ChangedFile[] = [];
   /** Files in `.locks` whose locks may have ended: named locks wait for those from before cluster version 14. */
-  readonly lockFiles: { readonly share: string; readonly name: string }[] = [];
+  readonly lockFiles: LockName[] = [];
+  /** Named locks that have got or lost a holder. */
+  readonly changedLocks: LockName[] = [];
 
   constructor(
     readonly store: Store,

@@ -1,5 +1,6 @@
 import type { Decoded } from "../wire/decoded.js";
 import { v1 } from "../wire/index.js";
+import type { LockName } from "../wire/named-locks.js";
 import type { NfsDelegation } from "../wire/lease-state.js";
 import { limits } from "../wire/limits.js";
 import { directoryOf } from "../wire/paths.js";
@@ -263,8 +264,17 @@ export class View {
     for (const row of this.store.namedLocks.claims.values()) yield row.r;
   }
 
-  *lockHolders({ share, name }: ClaimRecord): Iterable<ClaimRecord> {
+  *lockHolders({ share, name }: LockName): Iterable<ClaimRecord> {
     for (const row of this.store.namedLocks.lockOf(share, name)?.holders ?? []) yield row.r;
+  }
+
+  /** In the order of their turns. */
+  *lockWaiters({ share, name }: LockName): Iterable<ClaimRecord> {
+    for (const row of this.store.namedLocks.lockOf(share, name)?.queue ?? []) yield row.r;
+  }
+
+  hasLockClaimsOf(processId: Uint8Array): boolean {
+    return this.store.namedLocks.byProcess.has(idOf(processId));
   }
 
   /** The node's sessions that have claims to named locks, and nothing on the storage. */

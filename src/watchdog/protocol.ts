@@ -1,8 +1,9 @@
 import { openSync } from "node:fs";
 import { join } from "node:path";
 
-/** What a node tells its watchdog: all that it takes to report the node's end without the node. */
+/** What a node or a program tells its watchdog: all that it takes to report its end without it. */
 export interface NodeWord {
+  /** Empty for the named locks of a program. */
   readonly node: string;
   /** Drawn by the process at its start, in hexadecimal digits. */
   readonly secret: string;
@@ -10,8 +11,17 @@ export interface NodeWord {
   readonly coordinators: readonly string[];
   /** Shares whose storage may hold back what was written on this host: to be made durable first. */
   readonly writesBack: readonly string[];
-  /** The node's own certificate files, where the cluster has TLS. */
-  readonly tls?: { readonly ca: string; readonly cert: string; readonly key: string };
+  /** The certificate files of the process, where the cluster has TLS. */
+  readonly tls?: Certificates;
+  /** With `tls`: the texts of those that have no file. */
+  readonly pem?: Certificates;
+}
+
+export type Certificates = Readonly<Partial<Record<"ca" | "cert" | "key", string>>>;
+
+/** A line from a program to its watchdog. A word without coordinators cancels that with the same secret. */
+export function lineOf(word: NodeWord): string {
+  return `${JSON.stringify(word)}\n`;
 }
 
 /** The kernel takes socket paths of so many bytes. */

@@ -19,19 +19,20 @@ export async function rehearse(word: NodeWord): Promise<void> {
   for (const address of word.coordinators) await call(address, word, HEALTH, framed(Buffer.alloc(0)));
 }
 
-/** Says to all coordinators that the node's process has ended; resolves with how many have heard it. */
-export async function reportEnd(word: NodeWord): Promise<number> {
+/** Says to all coordinators that the process has ended, until `enough` have heard it. Resolves with how many have. */
+export async function reportEnd(word: NodeWord, enough = word.coordinators.length): Promise<number> {
   for (const share of word.writesBack) await makeDurable(share);
   const frame = endReport(word);
   const untilMs = Date.now() + GIVE_UP_MS;
-  const heard = word.coordinators.map(async (address) => {
-    while (Date.now() < untilMs) {
-      if (await call(address, word, REPORT, frame)) return 1;
+  let heard = 0;
+  const tell = async (address: string) => {
+    while (Date.now() < untilMs && heard < enough) {
+      if (await call(address, word, REPORT, frame)) return void (heard += 1);
       await new Promise((resume) => setTimeout(resume, AGAIN_MS));
     }
-    return 0;
-  });
-  return (await Promise.all(heard)).reduce<number>((sum, each) => sum + each, 0);
+  };
+  await Promise.all(word.coordinators.map(tell));
+  return heard;
 }
 
 /** What the kernel of this host still holds back must not land on what the next owner writes. */
@@ -48,15 +49,12 @@ function makeDurable(share: string): Promise<void> {
  * Resolves with whether the coordinator has answered without an error.
  */
 function call(address: string, word: NodeWord, path: string, frame: Buffer): Promise<boolean> {
-  const { tls } = word;
+  const { tls, pem } = word;
+  const files = Object.entries(tls ?? {}).map(([name, file]) => [name, readFileSync(file)] as const);
   const session =
     tls === undefined
       ? connect(`http://${address}`)
-      : connect(`https://${address}`, {
-          ca: readFileSync(tls.ca),
-          cert: readFileSync(tls.cert),
-          key: readFileSync(tls.key),
-        });
+      : connect(`https://${address}`, { ...pem, ...Object.fromEntries(files) });
   return new Promise<boolean>((resolve) => {
     const end = (taken: boolean): void => {
       session.destroy();

@@ -83,6 +83,12 @@ export const limits = {
   /** Holders and waiters of all named locks, with the holders that have ended within `endedHolderMs`. */
   lockHoldersMax: 2_000_000,
   waitersPerNameMax: 10_000,
+  lockValueBytesMax: 1_024,
+  observersPerSessionMax: 1_000,
+  /** An observer that reads slower than its lock changes loses the oldest changes beyond these. */
+  observedChangesMax: 1_000,
+  /** Of a process that has ended. */
+  claimsEndedPerEntry: 1_000,
   /** For so long after its release or loss, a holder of a named lock does not get it again. */
   endedHolderMs: 60_000,
   holdersForgottenPerEntry: 2_000,

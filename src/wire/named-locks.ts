@@ -22,6 +22,12 @@ export const OUTDATED_LOCKER = errorDetail(
   { next: "update the holdfast command or library that it uses, and take the lock by its name" },
 );
 
+export const VALUES_NEED_14 = errorDetail(
+  ErrorCode.NOT_SUPPORTED,
+  "only a named lock has a value, from cluster version 14 on",
+  { next: "update all nodes, and use a name that does not begin with SHARE:/" },
+);
+
 /** What a name stands for. `share` is empty for a plain name. */
 export interface LockName {
   readonly share: string;
@@ -80,6 +86,28 @@ export function checkedLockTimeout(timeoutMs: number, field: string): number {
   );
 }
 
+/** Throws INVALID_ARGUMENT. */
+export function checkedLockValue(value: string): string {
+  if (typeof value === "string" && value.isWellFormed() && utf8Bytes(value) <= limits.lockValueBytesMax)
+    return value;
+  throw new HoldfastError(
+    ErrorCode.INVALID_ARGUMENT,
+    `the value of a lock is a text of at most ${limits.lockValueBytesMax} bytes`,
+    { next: "pass an address or an id, and keep the rest elsewhere" },
+  );
+}
+
+/** What a process shows of the secret that its watchdog has. */
+export function endDigestOf(secret: Uint8Array): Uint8Array {
+  return createHash("sha256").update(secret).digest();
+}
+
+/** The id under which the state knows the process with this digest. */
+export function processIdOf(endDigest: Uint8Array): Uint8Array {
+  if (endDigest.length === 0 || endDigest.length === 32) return endDigest.subarray(0, limits.guidBytes);
+  throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, "end_digest is not the 32 bytes of a SHA-256");
+}
+
 /** Who calls for a named lock, as the transport has authenticated it. */
 export interface LockCaller {
   readonly principal: string;
@@ -93,6 +121,7 @@ export interface LockChannel {
   acquire(request: v1.IAcquireNamedLock): Promise<v1.ILockStatus>;
   release(request: v1.IReleaseNamedLock): Promise<void>;
   renew(holders: readonly v1.ILockHolder[]): Promise<v1.ILockStatus[]>;
+  observe(request: v1.IObserveNamedLock): Promise<v1.ILockView>;
   /** Its waiters are passed over from now on. */
   close(): void;
 }

@@ -25,6 +25,7 @@ export const NOTABLE_KINDS: readonly string[] = [
   "handle-expired",
   "lock-closed",
   "lock-expired",
+  "lock-recalled",
   "key-expired",
   "key-intent-dropped",
   "failover",

@@ -83,6 +83,7 @@ export const services = {
     Acquire: [v1.AcquireRequest, v1.AcquireReply],
     Renew: [v1.RenewRequest, v1.RenewReply],
     Release: [v1.ReleaseRequest, v1.ReleaseReply],
+    Observe: [v1.ObserveRequest, v1.ObserveReply, "server"],
   }),
   Admin: service("Admin", {
     GetStatus: [v1.GetStatusRequest, v1.NodeState],
@@ -97,6 +98,8 @@ export const services = {
     ListOperations: [v1.ListRecordsRequest, v1.ListOperationsReply],
     PlanTransfer: [v1.TransferRequest, v1.TransferPlan],
     Transfer: [v1.TransferRequest, v1.OperationRecord],
+    GetLock: [v1.GetLockRequest, v1.NamedLockState],
+    RecallLock: [v1.RecallLock, v1.CommandResult],
     CancelOperation: [v1.OperationRequest, v1.OperationRecord],
     ScheduleNode: [v1.ScheduleNode, v1.CommandResult],
     RemoveServer: [v1.RemoveServerRequest, v1.RemoveServerReply],

@@ -197,6 +197,7 @@ describe("each row of the authorization table", function () {
       acquireNamedLock: ({ path }) => ({ name: path, holder: "a" }),
       releaseNamedLock: ({ path }) => ({ name: path, holder: "a" }),
       renewNamedLocks: ({ path }) => ({ holders: [{ name: path, holder: "a" }] }),
+      observeNamedLock: ({ path }) => ({ name: path }),
       posixLock: (_, handle) => ({ handle, lock: { owner: data, length: 1 } }),
       testLock: ({ share }) => ({ share, fileId, lock: { owner: data, length: 1 } }),
       downgrade: (_, handle) => ({ handle, desiredAccess: access.readData, shareMode: SHARING }),

@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { Guard } from "../../src/cli/lock/guard.js";
 import { type HeldLock, runGuarded } from "../../src/cli/lock/guarded.js";
 import { ErrorCode, HoldfastError } from "../../src/client/index.js";
 import { until } from "../until.js";
@@ -16,8 +17,11 @@ describe("a command under a lock", function () {
   let file = "";
   const wrappers: ChildProcess[] = [];
   let said: string[] = [];
-  const guarded = (words: string[], lock: HeldLock, lifeMs: number) =>
-    runGuarded({ words, descriptors: [], say: (line) => said.push(line) }, lock, lifeMs);
+  const guarded = (words: string[], lock: HeldLock, lifeMs: number) => {
+    const guard = new Guard();
+    const command = { words, descriptors: [], say: (line: string) => said.push(line) };
+    return runGuarded(command, lock, lifeMs, guard).finally(() => guard.close());
+  };
   beforeEach(() => {
     said = [];
     directory = mkdtempSync(join(tmpdir(), "holdfast-job-"));
@@ -35,6 +39,7 @@ describe("a command under a lock", function () {
       name: "nightly",
       token: 7,
       lost: lost.signal,
+      recalled: new AbortController().signal,
       leftMs: () => (lost.signal.aborted ? 0 : leftMs()),
       revoke,
     };
@@ -60,8 +65,10 @@ describe("a command under a lock", function () {
   function wrapper(script: string): ChildProcess {
     const code = `
       import { runGuarded } from ${JSON.stringify(new URL("../../src/cli/lock/guarded.js", import.meta.url).href)};
-      const lock = { name: "nightly", token: 7, lost: new AbortController().signal, leftMs: () => 2000 };
-      await runGuarded({ words: ["sh", "-c", process.argv[1]], descriptors: [], say() {} }, lock, 2000);`;
+      import { Guard } from ${JSON.stringify(new URL("../../src/cli/lock/guard.js", import.meta.url).href)};
+      const { signal } = new AbortController();
+      const lock = { name: "nightly", token: 7, lost: signal, recalled: signal, leftMs: () => 2000 };
+      await runGuarded({ words: ["sh", "-c", process.argv[1]], descriptors: [], say() {} }, lock, 2000, new Guard());`;
     const child = spawn(process.execPath, ["--input-type=module", "-e", code, script], { detached: true });
     wrappers.push(child);
     return child;

@@ -178,6 +178,8 @@ export function keyMachine(): StateMachine & { readonly applied: number } {
     lockClaim: () => undefined,
     lockClaims: () => [],
     lockHolders: () => [],
+    lockWaiters: () => [],
+    hasLockClaimsOf: () => false,
     lockSessionsOf: () => [],
     claimAsHandle: () => assert.fail("this machine has no named locks"),
     firstHolderForgottenMs: () => Infinity,

@@ -1,12 +1,15 @@
 import { constants, hostname } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { ErrorCode, HoldfastError, type NamedLock, type Session } from "../../client/index.js";
-import { openSession } from "../connect.js";
+import { programWatchdog } from "../../watchdog/program-watchdog.js";
+import { openWatchedSession } from "../connect.js";
 import { parseDuration, usageError, type CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
+import { Guard } from "../lock/guard.js";
 import { type Ending, runGuarded } from "../lock/guarded.js";
 import { inheritedDescriptors, isUnderNohup } from "../lock/inheritance.js";
-import { lockPath, parseLockName } from "../../wire/named-locks.js";
+import { hostMs } from "../lock/job.js";
+import { lockTarget } from "../lock/target.js";
 import { quoted } from "../../wire/shell.js";
 import { millisecondsOf } from "../../wire/typed-values.js";
 
@@ -54,45 +57,52 @@ export async function lockAndRun(
     throw usageError(`--life ${options.life} is not between 5s and 5m`, "write --life 30s");
   const waitMs = durationOf(options.wait, "--wait") ?? Infinity;
   const holdMs = durationOf(options.minHold, "--min-hold") ?? 0;
-  const target = targetOf(name, options.share);
+  const wanted = { name, target: lockTarget(name, options.share), waitMs, shared: options.shared === true };
+  const guard = new Guard();
+  guard.tell({ lifeMs });
+  let session: Session | undefined;
+  const close = async () => {
+    await session?.close();
+    guard.close();
+  };
+  const interrupted = (signal: NodeJS.Signals) =>
+    void close().finally(() => process.exit(128 + constants.signals[signal]));
+  try {
+    session = await openGuarded(context, guard, command, lifeMs);
+    process.once("SIGINT", interrupted).once("SIGTERM", interrupted);
+    const lock = await acquire(context, session, wanted);
+    const holdUntilMs = hostMs() + holdMs;
+    guard.tell({ holdUntilMs });
+    process.off("SIGINT", interrupted).off("SIGTERM", interrupted);
+    const job = { words: command, descriptors, say: (line: string) => context.say(line) };
+    const ending = await runGuarded(job, { ...lock, name }, lifeMs, guard);
+    const code = exitCodeOf(context, ending, name, command);
+    if ("code" in ending && ending.isInterrupted) return code;
+    process.once("SIGINT", interrupted).once("SIGTERM", interrupted);
+    while (hostMs() < holdUntilMs && !lock.lost.aborted && !lock.recalled.aborted)
+      await sleep(Math.min(holdUntilMs - hostMs(), TELL_MS));
+    return code;
+  } finally {
+    await close();
+  }
+}
+
+function openGuarded(context: CliContext, guard: Guard, command: readonly string[], lifeMs: number) {
   const slow = setTimeout(() => context.say("the cluster has not responded yet: waiting"), SLOW_MS);
-  const session = await openSession(context, {
+  const options = {
     // Without its arguments, which may be passwords: everybody sees this name, and it goes into bundles.
     clientName: `${hostname()}, pid ${process.pid}: ${command[0]}`.slice(0, 100),
     deadlineMs: context.timeoutMs,
     sessionTimeoutMs: lifeMs,
-  }).finally(() => clearTimeout(slow));
-  const interrupted = (signal: NodeJS.Signals) =>
-    void session.close().finally(() => process.exit(128 + constants.signals[signal]));
-  process.once("SIGINT", interrupted).once("SIGTERM", interrupted);
-  try {
-    const lock = await acquire(context, session, { name, target, waitMs, shared: options.shared === true });
-    const holdEndsMs = performance.now() + holdMs;
-    process.off("SIGINT", interrupted).off("SIGTERM", interrupted);
-    const job = { words: command, descriptors, say: (line: string) => context.say(line) };
-    const ending = await runGuarded(job, { ...lock, name }, lifeMs);
-    const code = exitCodeOf(context, ending, name, command);
-    if ("code" in ending && ending.isInterrupted) return code;
-    process.once("SIGINT", interrupted).once("SIGTERM", interrupted);
-    while (performance.now() < holdEndsMs && !lock.lost.aborted)
-      await sleep(Math.min(holdEndsMs - performance.now(), TELL_MS));
-    return code;
-  } finally {
-    await session.close();
-  }
+  };
+  // The user has not asked for a watchdog, so a lock that can have none gives no warning.
+  const watchdog = { ...programWatchdog(context.tls, (word) => guard.tell({ word })), warn: () => {} };
+  return openWatchedSession(context, options, watchdog).finally(() => clearTimeout(slow));
 }
 
 function durationOf(text: string | undefined, flag: string): number | undefined {
   if (text === undefined) return undefined;
   return text === "0" || millisecondsOf(text) === 0 ? 0 : parseDuration(text, flag);
-}
-
-/** The name as the library takes it. */
-function targetOf(name: string, share: string | undefined): string {
-  if (parseLockName(name)?.name !== name || share === undefined) return name;
-  if (name.includes("/"))
-    throw usageError(`with --share, ${name} is not a valid lock name`, "omit the slashes, or omit --share");
-  return `${share}:/${lockPath(name)}`;
 }
 
 interface Wanted {
@@ -106,7 +116,7 @@ async function acquire(context: CliContext, session: Session, wanted: Wanted): P
   const { name, target, waitMs, shared } = wanted;
   const untilMs = performance.now() + waitMs;
   const tryLock = (deadlineMs: number) =>
-    session.tryLock(target, { shared, deadlineMs }).catch((error: unknown) => {
+    session.tryLock(target, { shared, deadlineMs, watchdog: true }).catch((error: unknown) => {
       const { code } = HoldfastError.from(error);
       if (waitMs > 0 && code === ErrorCode.FILE_NOT_AVAILABLE) return null;
       throw IN_VAIN.has(code) ? outage(name) : error;
@@ -120,7 +130,7 @@ async function acquire(context: CliContext, session: Session, wanted: Wanted): P
     if (deadlineMs > TELL_MS) context.say(`${name} is held by another client: waiting. See holdfast locks`);
   }, TELL_MS);
   try {
-    return await session.lock(target, { shared, deadlineMs });
+    return await session.lock(target, { shared, deadlineMs, watchdog: true });
   } catch (error) {
     if (!IN_VAIN.has(HoldfastError.from(error).code)) throw error;
     // A wait runs out in an outage too. Only a response shows that the lock is still held.

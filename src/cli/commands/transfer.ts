@@ -13,6 +13,7 @@ import { sessionId } from "../session-id.js";
 import { quoted } from "../../wire/shell.js";
 import { findOperation, itemColumns, itemRow, waitForOperation } from "./operations.js";
 import { requestedBy } from "./schedule.js";
+import { transferLock } from "./transfer-lock.js";
 
 /** Options of `holdfast transfer` and `holdfast drain`. */
 export interface TransferOptions {
@@ -20,6 +21,7 @@ export interface TransferOptions {
   readonly handle?: string;
   readonly share?: string;
   readonly key?: string;
+  readonly lock?: string;
   readonly node?: string;
   readonly to?: string;
   readonly dryRun?: boolean;
@@ -43,6 +45,7 @@ export async function transfer(
       'add --reason "..."',
     );
   }
+  if (options.lock !== undefined) return transferLock(context, options.lock, options);
   const request: v1.ITransferRequest = {
     sessionId: sessionId(options.session),
     share: options.share ?? "",

@@ -1,15 +1,12 @@
 import { type ChildProcess, spawn } from "node:child_process";
-import { randomBytes } from "node:crypto";
-import { once } from "node:events";
 import { constants } from "node:os";
-import { fileURLToPath } from "node:url";
 import type { NamedLock } from "../../client/index.js";
-import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { ErrorCode, type HoldfastError } from "../../wire/errors.js";
 import { printable } from "../../wire/format.js";
 import { GroupWitness } from "./group-witness.js";
-import type { GuardOrder } from "./guard-main.js";
+import type { Guard } from "./guard.js";
 import { isUnderNohup, type Launch, withOriginalBytes } from "./inheritance.js";
-import { GRACE_MS, hasTerminal, hostMs, Job, type Process } from "./job.js";
+import { GRACE_MS, hasTerminal, hostMs, type Job, type Process } from "./job.js";
 
 /** How a command ended: with an exit code as shells say it, by the loss of its lock, or before it began. */
 export type Ending =
@@ -17,7 +14,7 @@ export type Ending =
   | { readonly lost: string }
   | { readonly notStarted: Error };
 
-export type HeldLock = Pick<NamedLock, "name" | "token" | "lost" | "leftMs">;
+export type HeldLock = Pick<NamedLock, "name" | "token" | "lost" | "recalled" | "leftMs">;
 
 export interface Command {
   /** The last arguments of this process. */
@@ -40,11 +37,15 @@ const KILL_AT = 0.15;
 const CHECKS_PER_LIFE = 50;
 
 /** Runs a command while the lock is held. Resolves when the command has ended, with all that it has started. */
-export async function runGuarded(command: Command, lock: HeldLock, lifeMs: number): Promise<Ending> {
-  const job = new Job(`HOLDFAST_JOB_${randomBytes(8).toString("hex")}`);
+export async function runGuarded(
+  command: Command,
+  lock: HeldLock,
+  lifeMs: number,
+  guard: Guard,
+): Promise<Ending> {
+  const { job } = guard;
   const onTerminal = await hasTerminal();
-  const guard = await startGuard(job);
-  const tell = (order: GuardOrder) => guard.stdin?.write(`${JSON.stringify(order)}\n`);
+  await guard.ready();
   let killAtMs = 0;
   let lost = "";
   let ending = Promise.resolve();
@@ -54,15 +55,15 @@ export async function runGuarded(command: Command, lock: HeldLock, lifeMs: numbe
     const isRevoked =
       lock.lost.aborted && (lock.lost.reason as HoldfastError).code !== ErrorCode.DEADLINE_EXCEEDED;
     killAtMs = hostMs() + (isRevoked ? GRACE_MS : leftMs - lifeMs * KILL_AT);
-    tell({ killAtMs });
-    if (leftMs > lifeMs * TERM_AT) return;
-    lost = isRevoked
-      ? "the cluster has revoked the lock"
-      : `no node has responded for ${Math.round(lifeMs / 2_000)} s`;
+    guard.tell({ killAtMs });
+    if (isRevoked) lost = "the cluster has revoked the lock";
+    else if (lock.recalled.aborted) lost = "an operator has passed it to its next waiter";
+    else if (leftMs <= lifeMs * TERM_AT) lost = `no node has responded for ${Math.round(lifeMs / 2_000)} s`;
+    else return;
     ending = job.end(() => killAtMs).then((signalled) => sayTerminated(command, signalled));
   };
   const timer = setInterval(check, lifeMs / CHECKS_PER_LIFE);
-  lock.lost.addEventListener("abort", check);
+  for (const signal of [lock.lost, lock.recalled]) signal.addEventListener("abort", check);
   try {
     check();
     if (lost !== "") return { lost };
@@ -76,7 +77,7 @@ export async function runGuarded(command: Command, lock: HeldLock, lifeMs: numbe
         HOLDFAST_TOKEN: String(lock.token),
         [job.marker]: "1",
       },
-      onStarted: (pid) => tell({ pid }),
+      onStarted: (pid) => guard.tell({ pid }),
       killAtMs: () => killAtMs,
       isLost: () => lost !== "",
     });
@@ -86,28 +87,9 @@ export async function runGuarded(command: Command, lock: HeldLock, lifeMs: numbe
   } finally {
     await ending;
     clearInterval(timer);
-    lock.lost.removeEventListener("abort", check);
-    guard.kill("SIGKILL");
+    for (const signal of [lock.lost, lock.recalled]) signal.removeEventListener("abort", check);
+    guard.tell({ hasEnded: true });
   }
-}
-
-async function startGuard({ marker }: Job): Promise<ChildProcess> {
-  const program = fileURLToPath(new URL("guard-main.js", import.meta.url));
-  const guard = spawn(process.execPath, [program, marker], {
-    stdio: ["pipe", "pipe", "ignore"],
-    detached: true,
-  });
-  // Without its guard, this process still ends the job in time.
-  guard.stdin.on("error", () => {});
-  const isReady = await Promise.race([
-    once(guard.stdout, "data").then(() => true),
-    once(guard, "exit").then(() => false),
-  ]);
-  if (isReady) return guard;
-  throw new HoldfastError(
-    ErrorCode.INTERNAL,
-    `${program}, which guards the command, did not start; nothing was run`,
-  );
 }
 
 interface Run {

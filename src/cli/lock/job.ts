@@ -52,6 +52,11 @@ export class Job {
     return found.length > 0 ? found : search();
   }
 
+  /** Daemons count too. */
+  async hasProcesses(): Promise<boolean> {
+    return (await this.processes()).length > 0;
+  }
+
   /** Resolves when only daemons are left, or when `givesUp` says so. */
   async finished(givesUp: () => boolean): Promise<void> {
     for (let [one] = await this.attached(); one !== undefined; [one] = await this.attached()) {

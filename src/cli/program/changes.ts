@@ -85,8 +85,12 @@ export function addMoves(program: Command): void {
   move(
     addCommand(program, "transfer", {
       group: "Maintain",
-      does: "Move sessions or resume keys to another node, transparently to their clients",
-      examples: ["holdfast transfer --node n1 --to n2 --dry-run", "holdfast transfer --share demo --to n3"],
+      does: "Move sessions or resume keys to another node, or a named lock to its next waiter",
+      examples: [
+        "holdfast transfer --node n1 --to n2 --dry-run",
+        "holdfast transfer --share demo --to n3",
+        "holdfast transfer --lock leader",
+      ],
       globals: "cluster+output",
     }),
   )
@@ -94,6 +98,7 @@ export function addMoves(program: Command): void {
     .option("--handle <id>", "move only this handle, with its locks")
     .option("--share <name>", "move all sessions with handles in this share")
     .option("--key <key>", "move this resume key")
+    .option("--lock <name>", "ask the holder of this named lock to release it for its next waiter")
     .option("--node <name>", "move all sessions of this node, or all keys of this file server")
     .option("--expect-owner <node>", "proceed only if this node is the owner; else exit 5")
     .option("--expect-epoch <epoch>", "proceed only at this epoch; else exit 5")

@@ -1,12 +1,14 @@
 import type { Replica } from "../../replica/index.js";
 import type { Runtime } from "../../runtime/api.js";
-import { EventKind, supports } from "../../state/index.js";
+import { EventKind, type StateView, supports } from "../../state/index.js";
 import { idOf } from "../../state/ids.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import {
   checkedLockTimeout,
+  checkedLockValue,
+  endDigestOf,
   holderIds,
   holderName,
   type LockCaller,
@@ -14,10 +16,15 @@ import {
   type LockName,
   type LockService,
   parseLockName,
+  processIdOf,
 } from "../../wire/named-locks.js";
 import { shareKey } from "../../wire/share-key.js";
+import { LockObservers, type Observer } from "./observers.js";
 import { LockRenewals } from "./renewals.js";
 import { LockTimeouts } from "./timeouts.js";
+
+/** After so long without a quorum, an observer is told to ask another node. */
+const OBSERVE_WITHIN_MS = 3_000;
 
 /** A claim that waits on one channel. */
 interface Wait {
@@ -34,6 +41,7 @@ export class NamedLockService implements LockService {
   readonly waits = new Map<string, Set<Wait>>();
   readonly channels = new Set<Channel>();
   readonly renewals: LockRenewals;
+  readonly observers: LockObservers;
   /** Why a caller may not take the lock with a plain name. Set by the node, which knows who is who. */
   refusal: (caller: LockCaller, name: string) => HoldfastError | null = () => null;
   private readonly timeouts: LockTimeouts;
@@ -41,12 +49,14 @@ export class NamedLockService implements LockService {
 
   constructor(
     readonly replica: Replica,
-    runtime: Runtime,
+    readonly runtime: Runtime,
     readonly node: string,
   ) {
     this.timeouts = new LockTimeouts(replica, runtime);
     this.renewals = new LockRenewals(replica, runtime, this.timeouts, node);
+    this.observers = new LockObservers(replica);
     this.endings = [
+      replica.onLockChanges((changed, revision) => this.observers.changed(changed, revision)),
       replica.onEvents((events) => {
         for (const event of events) this.tell(event);
       }),
@@ -73,6 +83,26 @@ export class NamedLockService implements LockService {
     return state.session(holderIds(principal, holder).sessionId) !== undefined;
   }
 
+  /** A watchdog reports that the process with this secret has ended. */
+  async processEnded(secret: Uint8Array): Promise<void> {
+    const processId = processIdOf(endDigestOf(secret));
+    do await this.execute({ endLockProcess: { processId } });
+    while (this.replica.state.hasLockClaimsOf(processId));
+  }
+
+  /** A member of an earlier version could not apply the commands. This node may only lag behind the log. */
+  checkVersion(): void {
+    if (!supports(this.replica.state.cluster(), "locksByName"))
+      throw new HoldfastError(ErrorCode.NOT_READY, `${this.node} is not at cluster version 14 yet`);
+  }
+
+  async execute(command: v1.ICommand): Promise<v1.ICommandResult> {
+    this.checkVersion();
+    const result = await this.replica.propose(command);
+    if (result.error) throw HoldfastError.fromDetail(result.error);
+    return result;
+  }
+
   stop(): void {
     for (const end of this.endings) end();
     this.timeouts.stop();
@@ -83,13 +113,14 @@ export class NamedLockService implements LockService {
   private tell({ kind, handleId, handle }: v1.IEvent): void {
     if (kind === EventKind.lockWaitEnded || kind === EventKind.lockClosed)
       for (const wait of [...(this.waits.get(idOf(handleId)) ?? [])]) wait.channel.tell(wait);
-    if (kind !== EventKind.lockClosed) return;
+    if (kind !== EventKind.lockClosed && kind !== EventKind.lockRecalled) return;
     for (const { caller, notify } of this.channels) if (caller.principal === handle?.principal) notify({});
   }
 }
 
 class Channel implements LockChannel {
   private readonly waits = new Map<string, Wait>();
+  private readonly observers = new Map<number, Observer>();
   private closed = false;
 
   constructor(
@@ -101,9 +132,7 @@ class Channel implements LockChannel {
   async acquire(request: v1.IAcquireNamedLock): Promise<v1.ILockStatus> {
     const { principal, address, ingress } = this.caller;
     const { id } = holderIds(principal, request);
-    const { share, name } = this.nameOf(request.name ?? "");
-    const refusal = share === "" ? this.service.refusal(this.caller, name) : null;
-    if (refusal !== null) throw refusal;
+    const { share, name } = this.permitted(request.name ?? "");
     const holder = request.holder ?? "";
     const claim: v1.ILockClaimRecord = {
       id,
@@ -117,9 +146,11 @@ class Channel implements LockChannel {
       clientGuid: request.clientGuid?.length === limits.guidBytes ? request.clientGuid : null,
       sessionId: typeof request.sessionId === "number" ? request.sessionId : 0,
       node: this.service.node,
+      value: request.value ? checkedLockValue(request.value) : null,
+      processId: request.endDigest?.length ? processIdOf(request.endDigest) : null,
     };
     const waits = request.waits ?? false;
-    const result = await this.execute({
+    const result = await this.service.execute({
       acquireLock: { claim, waits, endsOrphans: request.closeMyOrphans ?? false },
     });
     const status = result.namedLock ?? {};
@@ -135,7 +166,7 @@ class Channel implements LockChannel {
   async release(request: v1.IReleaseNamedLock): Promise<void> {
     const { id } = holderIds(this.caller.principal, request);
     this.unwatch(idOf(id));
-    await this.execute({ releaseLock: { id, settled: request.settled ?? false } });
+    await this.service.execute({ releaseLock: { id, settled: request.settled ?? false } });
   }
 
   async renew(holders: readonly v1.ILockHolder[]): Promise<v1.ILockStatus[]> {
@@ -145,13 +176,52 @@ class Channel implements LockChannel {
         `a renewal names 1 to ${limits.renewalsPerCallMax} holders, not ${holders.length}`,
       );
     const ids = holders.map((holder) => holderIds(this.caller.principal, holder).id);
-    this.checkVersion();
+    this.service.checkVersion();
     return this.service.renewals.renew(ids);
+  }
+
+  async observe(request: v1.IObserveNamedLock): Promise<v1.ILockView> {
+    const { replica, runtime, observers } = this.service;
+    const id = request.observer ?? 0;
+    if (request.stop) return (this.unobserve(id), {});
+    let observer: Observer;
+    try {
+      observer = this.observerOf(id, this.permitted(request.name ?? ""));
+    } catch (refusal) {
+      this.unobserve(id);
+      throw refusal;
+    }
+    await replica.readBarrier(runtime.clock.monotonicMs() + OBSERVE_WITHIN_MS);
+    this.service.checkVersion();
+    // Only now, or a node that is behind would tell of holders that are long gone.
+    if (this.observers.get(id) === observer && !this.closed) observers.add(observer);
+    return observers.viewOf(observer, replica.appliedIndex);
+  }
+
+  private observerOf(id: number, lock: LockName): Observer {
+    const known = this.observers.get(id);
+    if (known?.share === lock.share && known.name === lock.name) return known;
+    this.unobserve(id);
+    if (this.observers.size >= limits.observersPerSessionMax)
+      throw new HoldfastError(
+        ErrorCode.LIMIT_EXCEEDED,
+        `a session has at most ${limits.observersPerSessionMax} observers`,
+      );
+    const observer: Observer = { ...lock, tell: (view) => this.notify({ observer: id, view }) };
+    this.observers.set(id, observer);
+    return observer;
+  }
+
+  private unobserve(id: number): void {
+    const observer = this.observers.get(id);
+    if (observer !== undefined) this.service.observers.remove(observer);
+    this.observers.delete(id);
   }
 
   close(): void {
     this.closed = true;
     this.service.channels.delete(this);
+    for (const id of this.observers.keys()) this.unobserve(id);
     for (const [key, wait] of this.waits) {
       this.unwatch(key);
       this.leave(wait);
@@ -190,33 +260,22 @@ class Channel implements LockChannel {
       void replica.propose({ leaveLockQueue: { id, changedRevision: revision } });
   }
 
-  /** Shares are named in any letter case. */
-  private nameOf(text: string): LockName {
-    const parsed = parseLockName(text);
-    if (parsed === null)
-      throw new HoldfastError(
-        ErrorCode.OBJECT_NAME_INVALID,
-        `${text.slice(0, 80)} names a file, not a lock`,
-        {
-          next: "use a name that does not begin with SHARE:/, or lock the file in a session",
-        },
-      );
-    if (parsed.share === "") return parsed;
-    const { shares } = this.service.replica.state.cluster();
-    const isNamed = ({ name }: v1.IShareRecord) => shareKey(name ?? "") === shareKey(parsed.share);
-    return { share: shares.find(isNamed)?.name ?? parsed.share, name: parsed.name };
+  private permitted(text: string): LockName {
+    const lock = lockNamed(this.service.replica.state, text);
+    const refusal = lock.share === "" ? this.service.refusal(this.caller, lock.name) : null;
+    if (refusal !== null) throw refusal;
+    return lock;
   }
+}
 
-  /** A member of an earlier version could not apply the commands. This node may only lag behind the log. */
-  private checkVersion(): void {
-    if (!supports(this.service.replica.state.cluster(), "locksByName"))
-      throw new HoldfastError(ErrorCode.NOT_READY, `${this.service.node} is not at cluster version 14 yet`);
-  }
-
-  private async execute(command: v1.ICommand): Promise<v1.ICommandResult> {
-    this.checkVersion();
-    const result = await this.service.replica.propose(command);
-    if (result.error) throw HoldfastError.fromDetail(result.error);
-    return result;
-  }
+/** Shares are named in any letter case. Throws OBJECT_NAME_INVALID. */
+export function lockNamed(state: StateView, text: string): LockName {
+  const parsed = parseLockName(text);
+  if (parsed === null)
+    throw new HoldfastError(ErrorCode.OBJECT_NAME_INVALID, `${text.slice(0, 80)} names a file, not a lock`, {
+      next: "use a name that does not begin with SHARE:/, or lock the file in a session",
+    });
+  if (parsed.share === "") return parsed;
+  const isNamed = ({ name }: v1.IShareRecord) => shareKey(name ?? "") === shareKey(parsed.share);
+  return { share: state.cluster().shares.find(isNamed)?.name ?? parsed.share, name: parsed.name };
 }

@@ -61,8 +61,11 @@ export class LockTimeouts {
       const claim = replica.state.lockClaim(id);
       if (claim === undefined || claim.away) return {};
       if (leadership.expiring.get(claim) === claim.changedRevision) return { expiring: true };
+      const { token, timeoutMs, recalled, revoked } = claim;
+      // Without a token, a caller that does not know of revocations takes the lock for lost.
+      if (revoked) return { revoked };
       leadership.renewedMs.set(claim, nowMs);
-      return { token: claim.token, timeoutMs: claim.timeoutMs, waits: claim.token === 0 };
+      return { token, timeoutMs, waits: token === 0, recalled };
     });
   }
 

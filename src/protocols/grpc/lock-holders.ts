@@ -3,7 +3,8 @@
 import { within } from "../../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
-import { type LockChannel, parseLockName, validMsOf } from "../../wire/named-locks.js";
+import { LockObservation } from "../../wire/lock-observation.js";
+import { type LockChannel, parseLockName, validMsOf, VALUES_NEED_14 } from "../../wire/named-locks.js";
 import * as onFiles from "./lock-file-holders.js";
 import type { HolderCall } from "./lock-file-holders.js";
 
@@ -15,6 +16,7 @@ const RENEWALS_PER_TIMEOUT = 3;
 
 export async function acquire(call: HolderCall, request: v1.IAcquireRequest): Promise<v1.IAcquireReply> {
   if (usesLockFile(call, request)) {
+    if (request.value) throw HoldfastError.fromDetail(VALUES_NEED_14);
     try {
       return await onFiles.acquire(call, request);
     } catch (thrown) {
@@ -41,13 +43,32 @@ export async function renew(call: HolderCall, request: v1.IRenewRequest): Promis
   if (status?.expiring)
     throw new HoldfastError(ErrorCode.NOT_READY, `lock ${request.name} is about to expire`);
   if (!status?.token || (request.token && request.token !== status.token)) throw notHeld(request);
-  return { validMs: Math.floor(validMsOf(status.timeoutMs ?? 0)) };
+  return {
+    validMs: Math.floor(validMsOf(status.timeoutMs ?? 0)),
+    ...(status.recalled && { recalled: true }),
+  };
 }
 
 export async function release(call: HolderCall, request: v1.IReleaseRequest): Promise<v1.IReleaseReply> {
   if (usesLockFile(call, request)) await onFiles.release(call, request);
   if (!usesLockFile(call, request)) await onChannel(call, (channel) => channel.release(request));
   return {};
+}
+
+export async function* observe(
+  call: HolderCall,
+  { name }: v1.IObserveRequest,
+): AsyncGenerator<v1.IObserveReply> {
+  const observation = new LockObservation(call.runtime);
+  const channel = call.node.locks.connect(call.peer, ({ view }) => view && observation.heard(view));
+  call.signal.addEventListener("abort", () => observation.end());
+  try {
+    const look = () => channel.observe({ name: name ?? "" }).catch(asUnavailable);
+    for await (const { token, value } of observation.changes(look))
+      yield { token: token ?? 0, value: value ?? "" };
+  } finally {
+    channel.close();
+  }
 }
 
 function usesLockFile({ node, peer }: HolderCall, holder: v1.ILockHolder): boolean {
@@ -95,13 +116,14 @@ class Waiter {
   async token(): Promise<number> {
     const { clock } = this.call.runtime;
     const { name = null, holder = null, timeoutMs = null, shared = null, waitMs } = this.request;
+    const { value = null, endDigest = null } = this.request;
     const untilMs = clock.monotonicMs() + (waitMs ?? Infinity);
     for (;;) {
       if (this.call.signal.aborted) throw new HoldfastError(ErrorCode.NOT_READY, "the caller has gone");
       // The last request does not wait, so the log decides between a grant and the end of the wait.
       const waits = clock.monotonicMs() < untilMs;
       this.notice = null;
-      const status = await this.channel.acquire({ name, holder, timeoutMs, shared, waits });
+      const status = await this.channel.acquire({ name, holder, timeoutMs, shared, value, endDigest, waits });
       const token = status.waits ? await this.inQueue(status.timeoutMs ?? 0, untilMs) : status.token;
       if (token) return token;
     }

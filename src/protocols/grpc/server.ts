@@ -3,6 +3,7 @@ import type {
   sendUnaryData,
   ServerDuplexStream,
   ServerUnaryCall,
+  ServerWritableStream,
   UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import type { Runtime } from "../../runtime/api.js";
@@ -14,7 +15,7 @@ import { toServiceError } from "../../wire/grpc-errors.js";
 import type { v1 } from "../../wire/index.js";
 import type { FileNode, PeerInfo } from "../../filenode/api.js";
 import { FORWARDED, FORWARDED_FOR, type FileServiceForwarder, ingressOf } from "./forward.js";
-import { acquire, type HolderCall, release, renew } from "./lock-holders.js";
+import { acquire, type HolderCall, observe, release, renew } from "./lock-holders.js";
 import { serveStream } from "./stream.js";
 import { UnaryCalls } from "../stateless-sessions.js";
 
@@ -122,20 +123,30 @@ export function fileServiceHandlers(parts: FileServiceParts): {
       (request) => ({ [body]: request }),
       (response) => response[reply],
     );
+  const holderCall = (call: ServerUnaryCall<unknown, unknown>): HolderCall => {
+    const gone = new AbortController();
+    call.on("cancelled", () => gone.abort());
+    return { node: parts.node, peer: peerOf(call), signal: gone.signal, runtime: parts.runtime };
+  };
   const ofHolder =
     <Request, Reply>(run: (call: HolderCall, request: Request) => Promise<Reply>) =>
     (call: ServerUnaryCall<Request, Reply>, callback: sendUnaryData<Reply>): void => {
-      const gone = new AbortController();
-      call.on("cancelled", () => gone.abort());
-      run(
-        { node: parts.node, peer: peerOf(call), signal: gone.signal, runtime: parts.runtime },
-        call.request,
-      ).then(
+      run(holderCall(call), call.request).then(
         (reply) => callback(null, reply),
         (error: unknown) => callback(toServiceError(error)),
       );
     };
-  const lockHandlers = { Acquire: ofHolder(acquire), Renew: ofHolder(renew), Release: ofHolder(release) };
+  const streamHolders = async (call: ServerWritableStream<v1.IObserveRequest, v1.IObserveReply>) => {
+    for await (const holder of observe(holderCall(call), call.request)) call.write(holder);
+    call.end();
+  };
+  const lockHandlers = {
+    Acquire: ofHolder(acquire),
+    Renew: ofHolder(renew),
+    Release: ofHolder(release),
+    Observe: (call: ServerWritableStream<v1.IObserveRequest, v1.IObserveReply>) =>
+      void streamHolders(call).catch((error: unknown) => call.emit("error", toServiceError(error))),
+  };
   return { handlers, lockHandlers, close: () => unary.close() };
 }
 

@@ -11,13 +11,14 @@ import {
   rememberEnd,
   removeClaim,
   takeAway,
+  tellOperators,
   tellWaiter,
   touchClaim,
 } from "../steps/named-locks.js";
 import { reownSessions } from "../steps/ownership.js";
 import { type ClaimRecord, ClaimRow } from "../tables/named-locks.js";
 import { fail, type Tx } from "../tx.js";
-import { guidProblem, printable, type Problem, shareProblem } from "../validate.js";
+import { guidProblem, printable, type Problem, reasonProblem, shareProblem } from "../validate.js";
 
 /** Takes a named lock, or a place in its queue (semantics.md F11). */
 export function acquireLock(tx: Tx, command: Decoded<v1.IAcquireLock>): v1.ICommandResult {
@@ -26,7 +27,8 @@ export function acquireLock(tx: Tx, command: Decoded<v1.IAcquireLock>): v1.IComm
   const problem = versionProblem(tx) ?? guidProblem("holder id", asked.id);
   if (problem !== null) return problem;
   const id = idOf(asked.id);
-  if (namedLocks.ended.has(id))
+  const known = namedLocks.claims.get(id);
+  if (namedLocks.ended.has(id) || namedLocks.ended.has(idOf(asked.processId)) || known?.r.revoked)
     return fail(
       ErrorCode.PRECONDITION_FAILED,
       `this holder has released or lost lock ${printable(asked.name)}`,
@@ -34,13 +36,13 @@ export function acquireLock(tx: Tx, command: Decoded<v1.IAcquireLock>): v1.IComm
         next: "acquire it as a new holder",
       },
     );
-  const claim = namedLocks.claims.get(id) ?? addClaim(tx, asked);
+  const claim = known ?? addClaim(tx, asked);
   if (!(claim instanceof ClaimRow)) return claim;
   const { r } = claim;
-  if (r.shared !== asked.shared)
+  if (r.shared !== asked.shared || r.value !== asked.value)
     return fail(
       ErrorCode.REQUEST_MISMATCH,
-      `this holder has asked for lock ${printable(r.name)} in the other mode`,
+      `this holder has asked for lock ${printable(r.name)} in the other mode, or with another value`,
       {
         next: "draw a new holder",
       },
@@ -81,6 +83,8 @@ function addClaim(tx: Tx, asked: ClaimRecord): ClaimRow | v1.ICommandResult {
   r.number = store.nextHandleNumber();
   r.token = 0;
   r.away = false;
+  r.recalled = false;
+  r.revoked = false;
   r.openedMs = tx.nowMs;
   const session = store.sessions.byId.get(r.sessionId)?.r;
   if (session?.principal !== r.principal || !sameBytes(session.clientGuid, r.clientGuid)) {
@@ -161,6 +165,43 @@ function unchangedClaim(tx: Tx, { id, changedRevision }: Decoded<v1.IExpireLockC
 
 function changedMeanwhile(): v1.ICommandResult {
   return fail(ErrorCode.NO_CHANGE, "the claim has changed or ended meanwhile");
+}
+
+/** The record of the process keeps its late requests from taking a lock that nobody would release. */
+export function endLockProcess(tx: Tx, { processId }: Decoded<v1.IEndLockProcess>): v1.ICommandResult {
+  const { byProcess, ended } = tx.store.namedLocks;
+  const id = idOf(processId);
+  const claims = [...(byProcess.get(id) ?? [])].slice(0, limits.claimsEndedPerEntry);
+  const problem =
+    versionProblem(tx) ?? guidProblem("process id", processId) ?? (claims[0] ? null : fullProblem(tx));
+  if (problem !== null) return problem;
+  if (!ended.has(id)) rememberEnd(tx, id);
+  // The latest first: a waiter may stand behind a holder of its own process.
+  for (const claim of claims.reverse())
+    if (claim.r.token === 0) removeClaim(tx, claim);
+    else takeAway(tx, claim, "its holder's process has ended", EventKind.lockExpired);
+  return {};
+}
+
+/** A revoked holder keeps the lock until it releases it or times out, so its successor never overlaps with it. */
+export function recallLock(tx: Tx, command: Decoded<v1.IRecallLock>): v1.ICommandResult {
+  const { share, name, token, force, reason, requestedBy } = command;
+  const problem = versionProblem(tx) ?? reasonProblem(command);
+  if (problem !== null) return problem;
+  const lock = tx.store.namedLocks.lockOf(share, name);
+  const holders = [...(lock?.holders ?? [])].filter(({ r }) => r.token <= token);
+  if (holders.length === 0)
+    return fail(ErrorCode.NO_CHANGE, `that holder no longer has lock ${printable(name)}`);
+  if (lock?.queue.length === 0) return fail(ErrorCode.NO_CHANGE, `nobody waits for lock ${printable(name)}`);
+  const how = `${force ? "revoked" : "recalled"}${requestedBy && ` by ${requestedBy}`}${reason && `: ${reason}`}`;
+  for (const claim of holders.sort((a, b) => a.r.number - b.r.number)) {
+    if (force ? claim.r.revoked : claim.r.recalled) continue;
+    claim.r.recalled = true;
+    claim.r.revoked = force;
+    tx.store.touch(claim);
+    tellOperators(tx, claim, EventKind.lockRecalled, `was ${how}`);
+  }
+  return {};
 }
 
 export function forgetLockHolders({ store, nowMs }: Tx): v1.ICommandResult {

@@ -27,6 +27,7 @@ export function grantNext(tx: Tx, { share, name }: LockName, asking?: ClaimRow):
   for (let claim = nextOf(lock); claim !== undefined; claim = nextOf(lock)) {
     namedLocks.grantFirst(lock, tx.revision + cluster.r.tokenOffset);
     touchClaim(tx, claim);
+    tx.changedLocks.push(lock);
     if (claim !== asking) tellWaiter(tx, claim, "a waiter has got its named lock");
   }
 }
@@ -52,6 +53,7 @@ export function tellWaiter(tx: Tx, { r }: ClaimRow, text: string): void {
 export function removeClaim(tx: Tx, claim: ClaimRow): void {
   tx.store.namedLocks.remove(claim);
   tx.store.drop(claim);
+  if (claim.r.token !== 0) tx.changedLocks.push(claim.r);
   grantNext(tx, claim.r);
 }
 
@@ -69,11 +71,16 @@ export function takeAway(
   why: string,
   kind: EventKind = EventKind.lockClosed,
 ): HandleRecord {
-  const handle = handleOfClaim(claim.r, sessionOfClaim(tx.store, claim.r));
-  const { sessionId, id: handleId, share, path } = handle;
-  tx.emit(kind, "", `lock ${share}:/${path} was lost: ${why}`, { sessionId, handleId, handle });
+  const handle = tellOperators(tx, claim, kind, `was lost: ${why}`);
   rememberEnd(tx, claim.id);
   removeClaim(tx, claim);
+  return handle;
+}
+
+export function tellOperators(tx: Tx, { r }: ClaimRow, kind: EventKind, what: string): HandleRecord {
+  const handle = handleOfClaim(r, sessionOfClaim(tx.store, r));
+  const { sessionId, id: handleId, share, path } = handle;
+  tx.emit(kind, "", `lock ${share}:/${path} ${what}`, { sessionId, handleId, handle });
   return handle;
 }
 

@@ -33,6 +33,10 @@ export class ClaimRow extends Row {
       clientGuid: own(from.clientGuid),
       sessionId: from.sessionId,
       node: from.node,
+      value: from.value,
+      processId: own(from.processId),
+      recalled: from.recalled,
+      revoked: from.revoked,
     };
   }
 
@@ -45,7 +49,7 @@ export class ClaimRow extends Row {
   }
 }
 
-/** A holder that has released or lost its lock. */
+/** A holder that has released or lost its lock, or a process whose end was reported. */
 export class EndedHolderRow extends Row {
   constructor(
     readonly number: number,
@@ -67,6 +71,7 @@ export class EndedHolderRow extends Row {
 
 /** A name that is held or waited for. It is derived from the claims, and goes with the last of them. */
 export interface NamedLock extends LockName {
+  /** After a load they are in another order than that of their grants. */
   readonly holders: Set<ClaimRow>;
   /** The waiters whose callers are present, in the order of their turns. */
   readonly queue: ClaimRow[];
@@ -76,21 +81,30 @@ export class NamedLockTable {
   readonly claims = new Map<Id, ClaimRow>();
   /** In the order of their ends. */
   readonly ended = new Map<Id, EndedHolderRow>();
+  /** The claims of each process that has a watchdog, in the order of their numbers. */
+  readonly byProcess = new Map<Id, Set<ClaimRow>>();
   heldCount = 0;
   readonly #locks = new Map<string, NamedLock>();
 
   lockOf(share: string, name: string): NamedLock | undefined {
-    return this.#locks.get(keyOf(share, name));
+    return this.#locks.get(lockKey(share, name));
   }
 
   add(claim: ClaimRow): void {
     this.claims.set(claim.id, claim);
     this.#enter(claim);
+    if (claim.r.processId.length === 0) return;
+    const process = idOf(claim.r.processId);
+    this.byProcess.set(process, (this.byProcess.get(process) ?? new Set()).add(claim));
   }
 
   remove(claim: ClaimRow): void {
     this.claims.delete(claim.id);
     this.#leave(claim);
+    if (claim.r.processId.length === 0) return;
+    const process = idOf(claim.r.processId);
+    const claims = this.byProcess.get(process);
+    if (claims?.delete(claim) && claims.size === 0) this.byProcess.delete(process);
   }
 
   setAway(claim: ClaimRow, away: boolean): void {
@@ -114,7 +128,7 @@ export class NamedLockTable {
     let lock = this.lockOf(share, name);
     if (lock === undefined) {
       lock = { share, name, holders: new Set(), queue: [] };
-      this.#locks.set(keyOf(share, name), lock);
+      this.#locks.set(lockKey(share, name), lock);
     }
     if (token === 0) lock.queue.splice(lock.queue.findLastIndex(({ r }) => r.number < number) + 1, 0, claim);
     else {
@@ -129,11 +143,11 @@ export class NamedLockTable {
     if (away || lock === undefined) return;
     if (lock.holders.delete(claim)) this.heldCount -= 1;
     else lock.queue.splice(lock.queue.indexOf(claim), 1);
-    if (lock.holders.size + lock.queue.length === 0) this.#locks.delete(keyOf(share, name));
+    if (lock.holders.size + lock.queue.length === 0) this.#locks.delete(lockKey(share, name));
   }
 }
 
 /** No name has a NUL. */
-function keyOf(share: string, name: string): string {
+export function lockKey(share: string, name: string): string {
   return share === "" ? name : `${share}\0${name}`;
 }

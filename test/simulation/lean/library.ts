@@ -4,7 +4,7 @@ import type { Tally } from "../../../src/testing/sim/tally.js";
 
 /** These change neither a file nor the state. */
 const READS = [
-  ...["constructor", "on", "stat", "list", "read", "readFile", "readFiles", "resolve"],
+  ...["constructor", "on", "stat", "list", "read", "readFile", "readFiles", "resolve", "observe"],
   ...["securityDescriptor", "lookUpAccounts"],
 ];
 /** The world's share has no ACLs, and holders.ts checks its own calls on named locks. */

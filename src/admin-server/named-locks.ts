@@ -1,0 +1,35 @@
+import { lockNamed } from "../coordinator/index.js";
+import { type ClaimRecord, type StateView, supports } from "../state/index.js";
+import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import type { v1 } from "../wire/index.js";
+import { nameOf } from "./waits.js";
+
+const PARTIES_SHOWN = 100;
+
+export function getLock(state: StateView, request: v1.IGetLockRequest): v1.INamedLockState {
+  requireLocksByName(state);
+  const lock = lockNamed(state, request.name ?? "");
+  const holders = [...state.lockHolders(lock)].sort((a, b) => a.token - b.token || a.number - b.number);
+  const parties = (claims: ClaimRecord[]) =>
+    claims.slice(0, PARTIES_SHOWN).map((each) => partyOf(state, each));
+  return {
+    ...lock,
+    holders: parties(holders),
+    waiters: parties([...state.lockWaiters(lock)]),
+    newestToken: holders.at(-1)?.token ?? 0,
+  };
+}
+
+function partyOf(state: StateView, claim: ClaimRecord): v1.ILockParty {
+  const { id: handleId, token, value, timeoutMs, shared, recalled, revoked } = claim;
+  const { session } = state.claimAsHandle(claim);
+  const who = session.clientName || nameOf(session);
+  return { who, handleId, token, value, timeoutMs, shared, recalled, revoked };
+}
+
+export function requireLocksByName(state: StateView): void {
+  if (supports(state.cluster(), "locksByName")) return;
+  throw new HoldfastError(ErrorCode.NOT_SUPPORTED, "named locks are transferred from cluster version 14 on", {
+    next: "holdfast status -o wide shows the older member",
+  });
+}
