@@ -1,9 +1,13 @@
-import type { Runtime } from "../runtime/api.js";
 import type { v1 } from "./index.js";
 import { limits } from "./limits.js";
 
 /** So often an observer asks again, which shows whether its node is alive and has a quorum. */
 const LOOK_EVERY_MS = 1_000;
+
+interface Time {
+  readonly clock: { monotonicMs(): number };
+  readonly scheduler: { after(ms: number, run: () => void): { cancel(): void } };
+}
 
 /** Puts what an observer hears of one lock in order, for the library and the Locks service alike. */
 export class LockObservation {
@@ -13,7 +17,7 @@ export class LockObservation {
   #wake = () => {};
   isOver = false;
 
-  constructor(private readonly runtime: Pick<Runtime, "clock" | "scheduler">) {}
+  constructor(private readonly runtime: Time) {}
 
   /** Takes a response or a notice, which may be late, or come from a node that is behind. */
   heard(view: v1.ILockView): void {
