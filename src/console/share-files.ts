@@ -26,16 +26,21 @@ export class ShareFiles {
   ) {}
 
   async list(path: string): Promise<DirectoryListing> {
+    if (path === "") return this.listShares();
     const session = await this.connected();
-    if (path === "") {
-      const entries = session.shares.map((name) => ({ name, folder: true, size: 0, changedMs: 0 }));
-      return { entries, more: false };
-    }
     const entries: EntryView[] = [];
     for await (const info of session.list(path)) {
       if (entries.length === ENTRIES_SHOWN) return { entries, more: true };
       entries.push(entryView(info));
     }
+    return { entries, more: false };
+  }
+
+  /** A session knows the shares of the moment at which it was opened. */
+  private async listShares(): Promise<DirectoryListing> {
+    const session = await this.open();
+    const entries = session.shares.map((name) => ({ name, folder: true, size: 0, changedMs: 0 }));
+    await session.close();
     return { entries, more: false };
   }
 

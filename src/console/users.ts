@@ -31,17 +31,31 @@ export async function changeUser(
     await askInTurn(cluster, "ChangeUser", { action, name, ...request, requestedBy });
     return { token: "" };
   };
+  const find = async () => (await askAny(cluster, "ListUsers", { id: name })).users[0];
+  if ((action === "disable" || action === "remove") && (await find())?.principal === requestedBy)
+    throw new HoldfastError(
+      ErrorCode.PRECONDITION_FAILED,
+      `you are signed in as ${name}, and would shut yourself out`,
+      {
+        next: `sign in as another operator, or run holdfast users ${action}`,
+      },
+    );
   switch (action) {
     case "add": {
-      const { users } = await askAny(cluster, "ListUsers", { id: name });
-      if (users.length > 0)
+      if (await find())
         throw new HoldfastError(ErrorCode.OBJECT_NAME_COLLISION, `user ${name} already exists`, {
           next: "choose another name, or set that user's password",
         });
       return send({ action: "passwd", ...(await hashesOf(value)) });
     }
-    case "passwd":
-      return send(await hashesOf(value));
+    case "passwd": {
+      const hashes = await hashesOf(value);
+      // The request would add a user who was removed meanwhile.
+      if (await find()) return send(hashes);
+      throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, `the cluster has no user ${name}`, {
+        next: "reload the page",
+      });
+    }
     case "disable":
       return send({});
     case "remove": {

@@ -284,6 +284,10 @@ describe("the console's pages for administrators", function () {
     await row("anna").waitFor({ state: "detached" });
 
     const headers = { ...basic("demo", password), "x-holdfast-console": "1" };
+    const rejected = async (data: object) =>
+      (await fetch(`${origin}/user`, { method: "POST", headers, body: JSON.stringify(data) })).text();
+    assert.match(await rejected({ action: "passwd", name: "anna", value: PASSWORD }), /has no user anna/);
+    assert.match(await rejected({ action: "disable", name: "Demo", value: "" }), /would shut yourself out/);
     const body = `{"action":"add","name":"ben","value":${PASSWORD}}`;
     assert.equal((await fetch(`${origin}/user`, { method: "POST", headers, body })).status, 422);
     const audit = () => readFileSync(join(cluster.node("n1").data, "audit"), "utf8");
@@ -551,8 +555,11 @@ describe("a share's whole life in the console of up --nfs", function () {
     await field("Network").fill(" 127.0.0.0/255.0.0.0 ");
     await field(/^Other settings/).fill("leases=some");
     await rejected(/^Other settings: leases/);
-    assert.deepEqual(readdirSync(root()), []);
     await field(/^Other settings/).fill("");
+    await field(/^Snapshots/).fill("/etc");
+    await rejected(/^Snapshots/);
+    assert.deepEqual(readdirSync(root()), []);
+    await field(/^Snapshots/).fill("");
     await press("Add");
     await untilChanged();
     await untilHealthy("plans");
@@ -580,6 +587,22 @@ describe("a share's whole life in the console of up --nfs", function () {
     await untilChanged();
     await untilHealthy("sales");
     assert.equal(statSync(root("teams", "sales", "2027")).mode & 0o777, 0o700);
+  });
+
+  it("asks before it replaces each of several uploaded files", async () => {
+    const names = ["a.txt", "b.txt", "c.txt"];
+    for (const name of names) writeFileSync(root("plans", name), "old");
+    await turnTo("Files");
+    await row("plans").getByRole("link").click();
+    await row("c.txt").waitFor();
+    await page
+      .locator("input[type=file]")
+      .setInputFiles(names.map((name) => ({ name, mimeType: "", buffer: Buffer.from("new") })));
+    for (const _ of names) await press("Replace");
+    await until("all are replaced", WITHIN_MS, () =>
+      names.every((name) => readFileSync(root("plans", name), "utf8") === "new"),
+    );
+    await page.getByRole("navigation", { name: "Pages" }).getByRole("link", { name: "Shares" }).click();
   });
 
   it("warns of an export that serves nobody, and makes one read-only", async () => {
@@ -657,6 +680,10 @@ describe("a share's whole life in the console of up --nfs", function () {
     await row("plans").waitFor({ state: "detached" });
     await assert.rejects(mount(), /NOENT/);
     assert.ok(existsSync(root("plans", "from NFS")));
+    await page.evaluate('location.hash = "files"');
+    await page.getByRole("heading", { name: "All shares" }).waitFor();
+    await row("sales").getByRole("link").waitFor();
+    await page.getByRole("link", { name: "plans" }).waitFor({ state: "hidden" });
   });
 
   it("adds a home share and a home, changes its permissions, and restores a file", async () => {

@@ -3,7 +3,7 @@ import { button, el, keep, table } from "./dom.js";
 import { showDetails } from "./file-details.js";
 import { askOwnedDirectory, askPermissions, askRestore } from "./file-forms.js";
 import { downloadUrl, isElsewhere, nextWord, urlOf, watchNode } from "./live.js";
-import { ask, askText, confirmed, tell } from "./question.js";
+import { ask, askText, confirmed, inTurn, tell } from "./question.js";
 import { bytes, day, pause, visible } from "./words.js";
 
 const at = (path: string) => `path=${encodeURIComponent(path)}`;
@@ -195,16 +195,13 @@ export function filesPage(): {
       }
       done(request.status === 200);
       if (request.status === 200) return;
-      if (request.status === 409) {
-        void confirmed(`Replace ${file.name}?`, "A file with this name already exists.", "Replace").then(
-          (yes) => {
-            if (yes) upload(file, path, true);
-          },
-        );
-        return;
-      }
+      const askToReplace = async () => {
+        if (await confirmed(`Replace ${file.name}?`, "A file with this name already exists.", "Replace"))
+          upload(file, path, true);
+      };
+      if (request.status === 409) return inTurn(() => void askToReplace());
       const response = request.responseText === "" ? "the console does not respond" : request.responseText;
-      tell(`${file.name} was not uploaded`, errorOf(response));
+      inTurn(() => tell(`${file.name} was not uploaded`, errorOf(response)));
     };
     request.addEventListener("loadend", () => void ended());
     request.send(file);

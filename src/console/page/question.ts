@@ -63,6 +63,12 @@ export function whenAnswered(run: () => void): void {
   dialog().addEventListener("close", run);
 }
 
+/** Shows something once no other question is open. For what comes by itself, and may come several at a time. */
+export function inTurn(showIt: () => void): void {
+  if (dialog().open) dialog().addEventListener("close", () => inTurn(showIt), { once: true });
+  else showIt();
+}
+
 /** The button of a change; greyed where `forbidden` gives a reason. */
 export function changeButton(
   label: string,

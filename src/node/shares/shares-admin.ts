@@ -346,6 +346,17 @@ class SharesAdmin {
     const { config, replica } = this.parts;
     const { path, adopt, snapshots } = share;
     const where = `${path} at ${config.name}`;
+    const roots = await Promise.all(config.shareRoots.map(realPathOf));
+    // Before the look for the directory, which the console creates if nothing else is wrong.
+    if (snapshots !== undefined) {
+      const directory = await realPathOf(snapshotPattern(path, snapshots).directory);
+      const why = snapshotsRejection(share, config.shareRoots) || snapshotsRejection(share, roots, directory);
+      if (why !== "")
+        throw invalid(
+          `share ${share.name} at ${config.name}: ${why}`,
+          "see docs/clients/streams-and-snapshots.md",
+        );
+    }
     try {
       if (!(await stat(path)).isDirectory()) throw new Error("it is not a directory");
       await access(path, constants.R_OK | constants.W_OK | constants.X_OK);
@@ -361,21 +372,11 @@ class SharesAdmin {
       });
     }
     const own = await realPathOf(path);
-    const roots = await Promise.all(config.shareRoots.map(realPathOf));
     if (!roots.some((root) => isWithin(root, own)))
       throw invalid(
         `${where} leads to ${own}, which is not below shareRoots`,
         "choose a directory on the shared storage",
       );
-    if (snapshots !== undefined) {
-      const directory = await realPathOf(snapshotPattern(path, snapshots).directory);
-      const why = snapshotsRejection(share, config.shareRoots) || snapshotsRejection(share, roots, directory);
-      if (why !== "")
-        throw invalid(
-          `share ${share.name} at ${config.name}: ${why}`,
-          "see docs/clients/streams-and-snapshots.md",
-        );
-    }
     const overlap = overlapOf(share, this.all, await aliasesOf([share, ...this.all]));
     if (overlap !== null) throw notNow(`${where} ${overlap}`, "choose another directory");
     const { uid, formerUids } = replica.state.cluster();
