@@ -8,8 +8,6 @@ const FEATURES = {
   oplocks: 2,
   /** Commands carry the path as the client spelled it. */
   askedPaths: 2,
-  /** Attributes and times change in one request. */
-  basicInformation: 2,
   reconnectById: 2,
   /** A client reclaims a handle that is still connected at another node. */
   reconnectElsewhere: 2,
@@ -52,7 +50,6 @@ const FEATURES = {
   inheritedPauses: 4,
   fileIdsByNumber: 4,
   recordedFences: 4,
-  archiveAttribute: 4,
 
   /** Also sole handles. */
   earlyResponses: 5,
@@ -186,6 +183,8 @@ const FEATURES = {
   attributesByPath: 14,
   /** A rename by path of a file that is delete pending gets the error of an open. */
   renamesAsOpens: 14,
+  /** An open for a rename or a delete recalls an NFS delegation, and only the rename or the delete waits for its return. */
+  jointRecalls: 14,
   /** A resume key stays in its group and with its living owner, and can expire. */
   keyLifetimes: 14,
   /** The record of a foreign file server names its certificate, which several servers may share. */

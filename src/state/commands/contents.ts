@@ -9,6 +9,7 @@ import { isGainingName } from "../steps/early.js";
 import { unknownHandle } from "../steps/fence.js";
 import { waitingText } from "../steps/holders.js";
 import { blobIdentity, dispositionIdentity } from "../steps/identity.js";
+import { recallNfsForDisposition } from "../steps/nfs-delegations.js";
 import { onHandleOnce } from "../steps/on-handle.js";
 import { park } from "../steps/parking.js";
 import { markUsed } from "../steps/using.js";
@@ -65,6 +66,9 @@ export function attemptDisposition(tx: Tx, attempt: DispositionAttempt): v1.ICom
     return fail(ErrorCode.DIRECTORY_NOT_EMPTY, `${where} is not empty`);
   const moving = effectMoving(tx, handle);
   if (moving !== undefined) return parkDisposition(tx, attempt, effectText(moving));
+  const recall = recallNfsForDisposition(tx, handle);
+  if (recall !== null)
+    return "refuse" in recall ? recall.refuse : parkDisposition(tx, attempt, recall.waitFor);
   const waiting = breakLeases(tx, handle.share, handle.fileId, "delete", handle);
   if (waiting.length > 0) return parkDisposition(tx, attempt, waitingText(waiting));
   markDeleted(tx, handle, handle.client);

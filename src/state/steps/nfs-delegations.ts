@@ -117,12 +117,15 @@ function isOf(session: SessionRow, lease: LeaseRow): boolean {
 /**
  * The holder's own open for writing recalls too: two mounts of a host are one client, but have two caches. Clients expect that open
  * to succeed while they have the delegation, so its writes and exclusive locks wait instead.
+ *
+ * Nor does an open wait that can only rename or delete. SMB names the target of a rename after that open, and the recall of the target
+ * would begin only when that of the source has ended.
  */
 export function recallNfsForOpen(
   tx: Tx,
   session: SessionRow,
-  { share, fileId }: Pick<HandleRow, "share" | "fileId">,
-  { access, share: tolerates }: Aspirant,
+  { share, fileId, deletesOnClose }: Pick<HandleRow, "share" | "fileId"> & { deletesOnClose: boolean },
+  { access, share: tolerates, overwrites }: Aspirant,
 ): Step {
   if (!touchesContent(access)) return null;
   const hasWriter = () => tx.store.handles.among(share, fileId).some((each) => changes(each.grantedAccess));
@@ -132,7 +135,16 @@ export function recallNfsForOpen(
     isOf(session, lease)
       ? isOwn(lease) && !tx.has("nfsRecalls") && !isAlone(tx, session, share, fileId)
       : changes(access) || !(tolerates & ShareBit.read) || hasWriter();
-  return recall(tx, session, delegationsOf(tx, share, fileId).filter(conflicts));
+  const conflicting = delegationsOf(tx, share, fileId).filter(conflicts);
+  const step = recall(tx, session, conflicting);
+  const isForName = accessGroups(access) === Group.delete && !overwrites && !deletesOnClose;
+  const passes = isForName && tolerates & ShareBit.read && conflicting.every(({ r }) => r.state === READ);
+  return passes && tx.has("jointRecalls") ? null : step;
+}
+
+/** The holder could no longer send its opens of a file that is delete pending. */
+export function recallNfsForDisposition(tx: Tx, { session, share, fileId }: HandleRow): Step {
+  return tx.has("jointRecalls") ? recall(tx, session, delegationsOf(tx, share, fileId)) : null;
 }
 
 /** Other protocols can lock a file exclusively that they have opened only for reading. */

@@ -146,7 +146,7 @@ function decide(tx: Tx, attempt: OpenAttempt, reserved: HandleRow | null, outcom
   const parent = command.observed?.exists ? null : mayAddName(tx, share, path);
   if (parent !== null) return parent;
   const shares =
-    recallNfsForOpen(tx, session, { share, fileId }, aspirant) ??
+    recallNfsForOpen(tx, session, { share, fileId, deletesOnClose: command.deleteOnClose }, aspirant) ??
     shareModes(tx, holders, aspirant) ??
     streamShareModes(tx, share, path, aspirant);
   if (shares !== null) return shares;

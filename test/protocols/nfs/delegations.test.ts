@@ -150,6 +150,11 @@ describe("NFS delegations and the back channel", () => {
 
   const rename = (path: string, targetPath: string) =>
     byOther({ rename: { share: "demo", path, targetPath, replace: true } });
+  const forName = { desiredAccess: access.delete | access.readAttributes, disposition: v1.Disposition.OPEN };
+  async function renameAsSmb(path: string, targetPath: string): Promise<unknown> {
+    const { handle = null } = await other.openFile(path, forName);
+    return byOther({ rename: { handle, targetPath, replace: true } });
+  }
   const openedByHolder = async () => (await holder.on(fh, ops.open(null))).stateid;
   const CONFLICTS: Record<string, () => Promise<unknown>> = {
     "an open for writing": () => at.a.on(fh, ops.open(null)),
@@ -165,7 +170,17 @@ describe("NFS delegations and the back channel", () => {
     "the holder's own exclusive lock": async () => holder.on(fh, ops.lock(await openedByHolder())),
     "another protocol's open": () => other.openFile("d/f"),
     "another protocol's open by another link": () => other.openFile("link"),
-    "another protocol's open for deletion": () => other.openFile("d/f", { desiredAccess: access.delete }),
+    "another protocol's open that deletes on close": () =>
+      other.openFile("d/f", { ...forName, deleteOnClose: true }),
+    "another protocol's open that supersedes": () =>
+      other.openFile("d/f", { ...forName, disposition: v1.Disposition.SUPERSEDE }),
+    "another protocol's open for deletion that denies reading": () =>
+      other.openFile("d/f", { ...forName, shareMode: { delete: true } }),
+    "another protocol's delete through a handle": async () => {
+      const { handle = null } = await other.openFile("d/f", forName);
+      await byOther({ setInfo: { handle, deleteOnClose: true } });
+    },
+    "another protocol's rename through a handle": () => renameAsSmb("d/f", "new"),
     "another protocol's rename": () => rename("d/f", "new"),
     "another protocol's rename over another link": () => rename("g", "link"),
     "another protocol's rename of its directory": () => rename("d", "e"),
@@ -250,14 +265,27 @@ describe("NFS delegations and the back channel", () => {
       await at.world.until(renamed);
     });
 
-  it("a rename by path recalls its source and its target at once", async () => {
-    const files = [fh, await at.a.put("g", "text", directory)];
-    const stateids = [await delegated(), await delegated(files[1])];
-    const renamed = rename("d/g", "d/f");
-    await pass(1_000);
-    assert.equal(callbacks.recalled.length, 2);
-    for (const [i, stateid] of stateids.entries()) await holder.on(files[i] ?? fh, ops.delegreturn(stateid));
-    await at.world.until(renamed);
+  for (const [how, renames] of Object.entries({ "by path": rename, "through a handle": renameAsSmb }))
+    it(`a rename ${how} recalls its source and its target at once`, async () => {
+      const files = [fh, await at.a.put("g", "text", directory)];
+      const stateids = [await delegated(), await delegated(files[1])];
+      const renamed = renames("d/g", "d/f");
+      await pass(1_000);
+      assert.equal(callbacks.recalled.length, 2);
+      for (const [i, stateid] of stateids.entries())
+        await holder.on(files[i] ?? fh, ops.delegreturn(stateid));
+      await at.world.until(renamed);
+    });
+
+  it("the holder can send its opens while another protocol has the file open to delete it", async () => {
+    const under = await delegated();
+    const { handle = null } = await other.openFile("d/f", forName);
+    const deleted = byOther({ setInfo: { handle, deleteOnClose: true } });
+    await pass(100);
+    const { stateid } = await holder.on(fh, ops.open(null, { access: ops.READ, under }));
+    await holder.on(fh, ops.delegreturn(under));
+    await at.world.until(deleted);
+    assert.equal((await holder.on(fh, ops.read(stateid))).data.toString(), "text");
   });
 
   it("a client whose sequence id is not found is told to make a new session", async () => {
