@@ -1,5 +1,5 @@
 import type { Random } from "../runtime/api.js";
-import { classOf, ErrorCode } from "../wire/errors.js";
+import { classOf, ErrorCode, traitOf } from "../wire/errors.js";
 
 /**
  * What the library does about an error answer by itself (semantics.md G).
@@ -43,7 +43,7 @@ export function sessionIsGone(code: ErrorCode): boolean {
 
 /** Trying this step at another node or later cannot help: the caller has to change something. */
 export function isFatal(code: ErrorCode): boolean {
-  return FATAL.has(code);
+  return traitOf(code) === "everywhere";
 }
 
 /**
@@ -53,17 +53,6 @@ export function isFatal(code: ErrorCode): boolean {
 export function rejectsOpen(code: ErrorCode): boolean {
   return isFatal(code) || code === ErrorCode.DISK_FULL;
 }
-
-const FATAL = new Set<ErrorCode>([
-  ErrorCode.INVALID_ARGUMENT,
-  ErrorCode.INVALID_PARAMETER,
-  ErrorCode.LIMIT_EXCEEDED,
-  ErrorCode.UNSUPPORTED_VERSION,
-  ErrorCode.UNAUTHENTICATED,
-  ErrorCode.PERMISSION_DENIED,
-  ErrorCode.ACCESS_DENIED,
-  ErrorCode.WRONG_CLUSTER,
-]);
 
 /** Growing pauses with jitter, so that many clients that lost the same node do not come back in step. */
 export class Backoff {

@@ -1,5 +1,5 @@
 import { Metadata, status, type ServiceError } from "@grpc/grpc-js";
-import { ErrorCode, HoldfastError } from "./errors.js";
+import { classOf, ErrorCode, HoldfastError } from "./errors.js";
 import { v1 } from "./index.js";
 import { shorten, utf8Bytes } from "./text.js";
 
@@ -15,8 +15,7 @@ const STATUS_BY_CODE = new Map<ErrorCode, status>([
   [ErrorCode.OVERLOADED, status.RESOURCE_EXHAUSTED],
   [ErrorCode.TOO_MANY_OPENED_FILES, status.RESOURCE_EXHAUSTED],
   [ErrorCode.DISK_FULL, status.RESOURCE_EXHAUSTED],
-  [ErrorCode.UNSUPPORTED_VERSION, status.FAILED_PRECONDITION],
-  [ErrorCode.WRONG_CLUSTER, status.FAILED_PRECONDITION],
+  [ErrorCode.SEQUENCE_MISORDERED, status.FAILED_PRECONDITION],
   [ErrorCode.UNAUTHENTICATED, status.UNAUTHENTICATED],
   [ErrorCode.PERMISSION_DENIED, status.PERMISSION_DENIED],
   [ErrorCode.ACCESS_DENIED, status.PERMISSION_DENIED],
@@ -35,23 +34,9 @@ const STATUS_BY_CODE = new Map<ErrorCode, status>([
   [ErrorCode.END_OF_FILE, status.OUT_OF_RANGE],
 ]);
 
-const RETRY_CODES = new Set<ErrorCode>([
-  ErrorCode.NOT_LEADER,
-  ErrorCode.NO_QUORUM,
-  ErrorCode.NOT_OWNER,
-  ErrorCode.LEASE_LOST,
-  ErrorCode.NOT_READY,
-  ErrorCode.FROZEN,
-  ErrorCode.STOPPING,
-  ErrorCode.OUTCOME_UNKNOWN,
-  ErrorCode.FILE_NOT_AVAILABLE,
-  ErrorCode.SERVER_UNAVAILABLE,
-  ErrorCode.SHARE_UNAVAILABLE,
-]);
-
 /** Whether a code travels as UNAVAILABLE, which gRPC's own retry covers. */
 export function isUnavailable(code: ErrorCode): boolean {
-  return RETRY_CODES.has(code);
+  return grpcStatus(code) === status.UNAVAILABLE;
 }
 
 const NOT_FOUND_CODES = new Set<ErrorCode>([
@@ -70,9 +55,10 @@ const NOT_FOUND_CODES = new Set<ErrorCode>([
 
 /** The gRPC status under which a code travels: what a client that knows nothing of details should do. */
 function grpcStatus(code: ErrorCode): status {
-  if (RETRY_CODES.has(code)) return status.UNAVAILABLE;
   if (NOT_FOUND_CODES.has(code)) return status.NOT_FOUND;
-  return STATUS_BY_CODE.get(code) ?? status.FAILED_PRECONDITION;
+  return (
+    STATUS_BY_CODE.get(code) ?? (classOf(code) === "final" ? status.FAILED_PRECONDITION : status.UNAVAILABLE)
+  );
 }
 
 /**

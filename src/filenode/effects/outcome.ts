@@ -1,7 +1,7 @@
 import type { VfsStat } from "../../vfs/api.js";
 import type { Decoded } from "../../wire/decoded.js";
 import { errnoOf } from "../../wire/errno.js";
-import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { ErrorCode, HoldfastError, traitOf } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 
 /** What an effect did, as it is committed and reported. */
@@ -30,27 +30,13 @@ export class TakenBack extends HoldfastError {}
  */
 export type OutcomeClass = "recorded" | "maybe" | "again";
 
-const NOT_RECORDED: Partial<Record<ErrorCode, OutcomeClass>> = {
-  [ErrorCode.STORAGE_FAILED]: "maybe",
-  [ErrorCode.LEASE_LOST]: "maybe",
-  [ErrorCode.NOT_OWNER]: "maybe",
-  [ErrorCode.INTERNAL]: "maybe",
-  [ErrorCode.UNKNOWN_SHARE]: "maybe",
-  [ErrorCode.SHARE_UNAVAILABLE]: "maybe",
-  [ErrorCode.OUTCOME_UNKNOWN]: "again",
-  [ErrorCode.NO_QUORUM]: "again",
-  [ErrorCode.NOT_LEADER]: "again",
-  [ErrorCode.OVERLOADED]: "again",
-  [ErrorCode.DEADLINE_EXCEEDED]: "again",
-  [ErrorCode.STOPPING]: "again",
-};
-
 /** Classifies an error. */
 export function outcomeClassOf(thrown: unknown): OutcomeClass {
   if (!(thrown instanceof HoldfastError)) return "maybe";
   // From a system call it tells of a stale descriptor or a lost mount, not of the file.
   if (thrown.code === ErrorCode.FILE_NOT_AVAILABLE && errnoOf(thrown.cause) !== "") return "maybe";
-  return NOT_RECORDED[thrown.code] ?? "recorded";
+  const trait = traitOf(thrown.code);
+  return trait === "midway" ? "maybe" : trait === "uncommitted" ? "again" : "recorded";
 }
 
 /** The error for the caller then: a replay of the request gets the outcome once it is known. */
