@@ -48,16 +48,14 @@ export async function openSession(
     nodeIncarnation: core.options.lease.incarnation,
     previousSessionId: request.previousSessionId ?? 0,
     previousEndsFirst: true,
-    ...(peer.previousOfPrincipal && core.has("previousSessionOfPrincipal")
-      ? { previousOfPrincipal: true }
-      : {}),
-    ...(peer.singleCalls && core.has("unarySessions") ? { singleCalls: true } : {}),
-    ...(request.oneAddress && core.has("oneAddressSessions") ? { oneAddress: true } : {}),
+    ...(peer.previousOfPrincipal ? { previousOfPrincipal: true } : {}),
+    ...(peer.singleCalls ? { singleCalls: true } : {}),
+    ...(request.oneAddress ? { oneAddress: true } : {}),
     ...(posix ? { posix: true } : {}),
     ...(peer.oneLock ? { oneLock: true } : {}),
     ...(posix && core.has("lateSessionOpens") ? { connectedBy } : {}),
     ...(request.sessionId ? { sessionId: position(request.sessionId, "session id") } : {}),
-    ...(login !== "" && core.has("sessionLogins") ? { login } : {}),
+    ...(login !== "" ? { login } : {}),
     resumeToken,
   }).catch((thrown: unknown) => {
     const { code, message, extras } = HoldfastError.from(thrown);

@@ -284,7 +284,7 @@ export async function cancelParked(
     cancelPending: {
       fence: call.session.fence(),
       pendingId,
-      ...(callerGone && core.has("abandonedCalls") ? { callerGone } : {}),
+      ...(callerGone ? { callerGone } : {}),
     },
   });
   // A rejection means that it ended meanwhile, and its event says how; or that the log is out of reach.

@@ -10,12 +10,12 @@ import { resolve } from "../resolve.js";
 import { sameEntry } from "../effects/same-entry.js";
 import { baseName, parentOf } from "../../vfs/paths.js";
 import type { OpenHandle } from "../sessions/sessions.js";
-import { type Call, handleOf, needPosix, onHandle, type Reply } from "./call.js";
+import { type Call, handleOf, needFeature, needPosix, onHandle, type Reply } from "./call.js";
 import { type EffectRequest, effectCall, throughHandle } from "./effect.js";
 import { closeLeftHandles, closeOrphans, inWayOfName } from "./orphans.js";
 import { labelsOfNew } from "./posix-change.js";
 import { stagedFiles } from "./staged-files.js";
-import { MAKES_DIRECTORY, needPuts, stagedId } from "./put.js";
+import { MAKES_DIRECTORY, stagedId } from "./put.js";
 import { fileOfStream, isRemoved } from "../../wire/paths.js";
 import { hasOpenFilesBelow } from "../../wire/stored-texts.js";
 import { atPath } from "../files/locate.js";
@@ -334,7 +334,7 @@ export async function makeDirectoryCall(
 ): Promise<Reply> {
   const staged = request.staged?.length ? stagedId(request.staged) : null;
   if (staged !== null) {
-    needPuts(core);
+    needFeature(core, "puts", "puts");
     await core.staging.end(call.session, request.share ?? "", staged);
   }
   return byPath(core, call, request, MAKES_DIRECTORY, async ({ vfs, share, path, stat, permissions }) => {

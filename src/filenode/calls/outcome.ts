@@ -188,7 +188,6 @@ export async function lastChangeOf(
   share: string,
   path: string,
 ): Promise<v1.INameChangeRecord | null> {
-  if (!core.has("replaysByName")) return null;
   const reply = await core.options.coordinator.query({ nameChangesBy: session.record.clientGuid ?? null });
   if (reply.error) throw HoldfastError.fromDetail(reply.error);
   return reply.nameChanges?.findLast((c) => c.share === share && isSamePath(c.path ?? "", path)) ?? null;

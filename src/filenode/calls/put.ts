@@ -90,14 +90,6 @@ async function copyCall(
   );
 }
 
-/** Throws while the cluster has members that could not complete a put. */
-export function needPuts(core: NodeCore): void {
-  if (core.has("puts")) return;
-  throw new HoldfastError(ErrorCode.NOT_SUPPORTED, "not every member of the cluster knows puts yet", {
-    next: "write the file through a handle, or update all nodes",
-  });
-}
-
 function stagedFile(given: v1.IStagedFile): v1.StagedFile {
   const file = v1.StagedFile.create(given);
   if (clientName(file.name).length === 1) return file;
@@ -109,7 +101,7 @@ function stagedFile(given: v1.IStagedFile): v1.StagedFile {
 
 /** Gives content, staged or inline, its name: one effect, whatever its size. */
 export async function putCall(core: NodeCore, call: Call, request: v1.IPutRequest): Promise<Reply> {
-  needPuts(core);
+  needFeature(core, "puts", "puts");
   const { restored } = request;
   if (restored) checkRestoring(core, call, request);
   const resolveNow = async () => {

@@ -79,7 +79,7 @@ export async function resumeSession(
     node: core.node,
     nodeIncarnation: core.options.lease.incarnation,
     channelSequence: context.channelSequence ?? 0,
-    ...(peer.singleCalls && core.has("unarySessions") ? { singleCalls: true } : {}),
+    ...(peer.singleCalls ? { singleCalls: true } : {}),
   };
   // Without the session's epoch its handles cannot be named to the state, and where permissions apply each is
   // checked: they are then reconnected one by one afterwards.
