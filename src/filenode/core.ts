@@ -244,12 +244,12 @@ export class NodeCore {
     return this.options.rights !== undefined || this.options.exposures !== undefined;
   }
 
-  /** True once every member supports a feature; it never becomes false again. */
   get locks(): LockService {
     if (this.options.locks !== undefined) return this.options.locks;
     throw new HoldfastError(ErrorCode.NOT_SUPPORTED, `${this.node} serves no named locks`);
   }
 
+  /** True once every member supports a feature; it never becomes false again. */
   has(feature: Feature): boolean {
     return supports(this.options.cluster(), feature);
   }

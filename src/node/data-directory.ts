@@ -32,7 +32,7 @@ export function prepareDataDirectory(directory: string): void {
   }
 }
 
-/** Makes this process the only node on the directory; answers what gives it back. Before ports and reserve are touched. */
+/** Locks the directory for this process, before its ports and its reserve are touched. Returns the function that unlocks it. */
 export function lockDataDirectory(directory: string): Promise<() => void> {
   return lockDirectory(directory).catch((thrown: unknown) => {
     throw storageExit(directory, thrown);

@@ -7,7 +7,7 @@ import type { Witness } from "./sync-witness.js";
 
 /** Between two attempts to go on after the disk was full: time for an operator to release space. */
 const SPACE_RETRY_MS = 250;
-/** A database that is not closed by then will never be: the node ends, and is itself again at its next start. */
+/** The node ends if its database is not closed by then. Its next start recovers the database. */
 const CLOSE_MAX_MS = 10_000;
 /** Lowest key a caller may use; those below belong to the engine. */
 const FIRST_KEY = Buffer.from([1]);

@@ -54,7 +54,7 @@ function readLockStateid(compound: Compound, args: XdrReader): Stateid {
   return stateid;
 }
 
-/** Its seqid has to grow with each change, at any node, and the revision does. */
+/** A lock's seqid is the log's revision, which grows at every node. */
 function writeLockStateid(
   compound: Compound,
   result: XdrWriter,
