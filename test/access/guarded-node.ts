@@ -273,7 +273,8 @@ interface HttpRequest {
 export class FileSession {
   readonly guid = randomBytes(16);
   info: v1.ISessionInfo = {};
-  private sequence = 0;
+  /** The streams of one session share its request ids, so none may count by itself. */
+  private static sequence = 0;
   private readonly waiting = new Map<number, (response: v1.IFileResponse) => void>();
 
   constructor(private readonly stream: ClientDuplexStream<object, v1.IFileResponse>) {
@@ -282,7 +283,7 @@ export class FileSession {
 
   /** Repeats the call while a loaded node asks for that. */
   async call(request: v1.IFileRequest): Promise<v1.IFileResponse> {
-    const id = ++this.sequence;
+    const id = ++FileSession.sequence;
     return until("the node answers", WITHIN_MS, async () => {
       this.stream.write({ ...request, id, context: { request: { slot: 0, sequence: id } } });
       const response = await new Promise<v1.IFileResponse>((resolve) => this.waiting.set(id, resolve));
