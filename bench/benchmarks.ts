@@ -27,6 +27,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
     command: "failover/main.js",
     settings: { ONLY: "owner,owner-leader,restart,move", KILLS: "8", MOVES: "30" },
   },
+  part("failover/main.js", "programs"),
   { sections: ["operations"], command: "main.js --levels 1,64 --seconds 1.5 --warm 4 --no-unary" },
   { sections: ["lock-rates", "lock-callers"], command: "locks/main.js" },
   { sections: ["keys"], command: "keys.js" },

@@ -13,6 +13,7 @@ const root = protobuf.Root.fromJSON({
       fields: { key: { type: "bytes", id: 1 }, value: { type: "bytes", id: 2 } },
     },
     Lease: { fields: { seconds: { type: "int64", id: 1 }, id: { type: "int64", id: 2 } } },
+    KeepAlive: { fields: { id: { type: "int64", id: 1 } } },
     Lock: { fields: { name: { type: "bytes", id: 1 }, lease: { type: "int64", id: 2 } } },
     LockReply: { fields: { key: { type: "bytes", id: 2 } } },
     Unlock: { fields: { key: { type: "bytes", id: 1 } } },
@@ -123,9 +124,23 @@ export async function startEtcd(directory: string): Promise<EtcdCluster> {
 
 const LEASE_SECONDS = 3_600;
 
+const encoded = (type: string, message: object) =>
+  Buffer.from(root.lookupType(type).encode(message).finish());
+
+/** Takes a lock under the shortest lease that etcd grants, which is 2 s, and renews that three times as often, as its own client does. */
+export async function holdAtEtcd(address: string, name: string): Promise<void> {
+  const client = new Client(address, credentials.createInsecure(), { "grpc.enable_http_proxy": 0 });
+  const id = process.pid + 1_000;
+  await unary(client, "/etcdserverpb.Lease/LeaseGrant", encoded("Lease", { seconds: 1, id }), 30_000);
+  const same = (bytes: Buffer) => bytes;
+  const renewals = client.makeBidiStreamRequest("/etcdserverpb.Lease/LeaseKeepAlive", same, same).resume();
+  setInterval(() => renewals.write(encoded("KeepAlive", { id })), 2_000 / 3);
+  await unary(client, "/v3lockpb.Lock/Lock", encoded("Lock", { name: Buffer.from(name), lease: id }), 30_000);
+}
+
 async function locker(client: Client, lease: number): Promise<(name: string) => Promise<void>> {
   const call = (path: string, type: string, message: object) =>
-    unary(client, path, Buffer.from(root.lookupType(type).encode(message).finish()), 30_000);
+    unary(client, path, encoded(type, message), 30_000);
   await call("/etcdserverpb.Lease/LeaseGrant", "Lease", { seconds: LEASE_SECONDS, id: lease });
   return async (name) => {
     const held = await call("/v3lockpb.Lock/Lock", "Lock", { name: Buffer.from(name), lease });

@@ -12,6 +12,9 @@ const JAR = "/usr/share/java/zookeeper.jar";
 
 /** A real three-node ZooKeeper. */
 export interface ZooKeeperCluster {
+  /** Client addresses of all, the leader's first. */
+  readonly addresses: readonly string[];
+  readonly leader: Child;
   /** A client with a session of its own at a member, the leader being 0. Its function takes a lock and releases it. */
   locker(member: number): Promise<(name: string) => Promise<void>>;
   stop(): Promise<void>;
@@ -45,12 +48,15 @@ export async function startZooKeeper(directory: string): Promise<ZooKeeperCluste
       const modes = await Promise.all(members.map((i) => modeAt(base + i)));
       return modes.every(Boolean) ? modes.indexOf("leader") : null;
     });
+    const addresses = members.map((member) => `127.0.0.1:${base + ((leader + member) % members.length)}`);
     return {
+      addresses,
+      leader: children[leader] as Child,
       async locker(member) {
-        const client = zookeeper.createClient(`127.0.0.1:${base + ((leader + member) % members.length)}`);
+        const client = await clientAt(addresses[member] as string, 30_000);
         clients.push(client);
-        await new Promise<void>((connected) => client.once("connected", connected).connect());
-        return (name) => lockAndUnlock(client, `/${name}`);
+        const remove = promisify<string, void>(client.remove.bind(client));
+        return async (name) => remove(await lock(client, `/${name}`));
       },
       stop,
     };
@@ -60,13 +66,25 @@ export async function startZooKeeper(directory: string): Promise<ZooKeeperCluste
   }
 }
 
+/** Takes a lock in the shortest session that ZooKeeper grants, which is two ticks. */
+export async function holdAtZooKeeper(address: string, name: string): Promise<void> {
+  await lock(await clientAt(address, 4_000), `/${name}`);
+}
+
+async function clientAt(address: string, sessionTimeout: number): Promise<zookeeper.Client> {
+  // By default this client waits up to a second before it reconnects.
+  const client = zookeeper.createClient(address, { sessionTimeout, spinDelay: 20 });
+  await new Promise<void>((connected) => client.once("connected", connected).connect());
+  return client;
+}
+
 /** "leader" or "follower"; undefined while the member does not serve. */
 async function modeAt(port: number): Promise<string | undefined> {
   return /^Mode: (\w+)/m.exec(await text(connect(port, "127.0.0.1").end("srvr")))?.[1];
 }
 
 /** The recipe of ZooKeeper's manual: an ephemeral, sequential child, which waits for the end of the child before it. */
-async function lockAndUnlock(client: zookeeper.Client, parent: string): Promise<void> {
+async function lock(client: zookeeper.Client, parent: string): Promise<string> {
   const create = promisify<string, Buffer, number, string>(client.create.bind(client));
   const childrenOf = promisify<string, string[]>(client.getChildren.bind(client));
   const { EPHEMERAL_SEQUENTIAL, PERSISTENT } = zookeeper.CreateMode;
@@ -85,5 +103,5 @@ async function lockAndUnlock(client: zookeeper.Client, parent: string): Promise<
     if (before === undefined) break;
     await new Promise((gone) => client.exists(before, gone, (_error, stat) => stat ?? gone(null)));
   }
-  await promisify<string, void>(client.remove.bind(client))(mine);
+  return mine;
 }

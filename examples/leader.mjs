@@ -1,20 +1,12 @@
-// A leader, and only one. Start several: one writes to demo:/jobs.log, the others wait for its end.
-// Beside `make up`: node examples/leader.mjs NAME
+// A leader, and only one. Start several beside `make up`: node examples/leader.mjs NAME
+import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "holdfast/client";
 
-const nodes = (process.env["NODES"] ?? "127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403").split(",");
-const name = process.argv[2] ?? "worker";
-const session = await connect({ nodes, clientName: name });
+const { NODES = "127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403", HOLDFAST_TLS_CA: caFile } = process.env;
+const tls = caFile && { caFile, certFile: process.env.HOLDFAST_TLS_CERT, keyFile: process.env.HOLDFAST_TLS_KEY };
+const [name] = process.argv.slice(2);
+const session = await connect({ nodes: NODES.split(","), clientName: name, tls });
 
-// Three seconds after this program's last sign of life, the next one leads.
-const { token, lost } = await session.lock("leader", { timeoutMs: 3_000 });
-
-// Closes what leaders before this one still have open there, and keeps them out.
-const jobs = await session.open("demo:/jobs.log", { disposition: "open-if", fence: token });
-for (;;) {
-  // It ends with an error before another one leads.
-  lost.throwIfAborted();
-  console.log(name, token);
-  await jobs.append(new TextEncoder().encode(`${name} ${token}\n`), { signal: lost });
-  await new Promise((resume) => setTimeout(resume, 50));
-}
+const lock = await session.lock("leader", { value: name, timeoutMs: 10_000, watchdog: true });
+for (; !lock.lost.aborted && !lock.recalled.aborted; await sleep(50)) console.log(name, lock.token);
+await session.close();

@@ -1,19 +1,9 @@
 # A leader, and only one, beside those in other languages. docs/coding/protocol.md says how to run it.
-import os, pathlib, sys, time, uuid
+import sys, time
 
-import grpc
-from holdfast.v1 import locks_pb2 as pb, locks_pb2_grpc
+from holdfast_locks import Locks
 
-nodes = os.environ.get("NODES", "127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403")
-retries = pathlib.Path(__file__).with_name("locks.json").read_text()
-locks = locks_pb2_grpc.LocksStub(grpc.insecure_channel(f"ipv4:{nodes}", [("grpc.service_config", retries)]))
-
-mine = {"name": "leader", "holder": str(uuid.uuid4())}
-token = locks.Acquire(pb.AcquireRequest(**mine, timeout_ms=3000)).token
-while True:
-    # It works for a third of the time that it may count on, and ends with an error once a renewal fails.
-    sent = time.monotonic()
-    valid_s = locks.Renew(pb.RenewRequest(**mine, token=token), timeout=5).valid_ms / 1000
-    while time.monotonic() < sent + valid_s / 3:
-        print(sys.argv[1], token, flush=True)
+with Locks.from_environment().lock("leader", value=sys.argv[1], timeout=10) as lock:
+    while lock.held() and not lock.recalled.is_set():
+        print(sys.argv[1], lock.token, flush=True)
         time.sleep(0.05)

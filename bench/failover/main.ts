@@ -1,7 +1,7 @@
 /**
  * `make bench-failover`: how long nothing is answered when something dies, measured from outside, beside etcd where it
  * is installed. Environment: KILLS (default 30), MOVES (default 200), CALM (seconds under full load, default 600), ONLY
- * (parts, comma-separated: leader, etcd, owner, owner-leader, restart, move, smb, calm, idle), JSON (file: figures of parts that do not run
+ * (parts, comma-separated: leader, etcd, owner, owner-leader, restart, move, smb, calm, idle, programs), JSON (file: figures of parts that do not run
  * now are kept).
  */
 import { until } from "../../test/integration/cluster.js";
@@ -11,6 +11,7 @@ import { plannedMoves } from "./move.js";
 import { addressMoves } from "./moving.js";
 import { ownerEnds } from "./owner.js";
 import { BackgroundLoad, quantiles, timeToRecover } from "./probe.js";
+import { programFailovers } from "./programs.js";
 import { Figures } from "./figures.js";
 import { etcdTarget, holdfastTarget, type Target } from "./targets.js";
 
@@ -101,7 +102,8 @@ async function main(): Promise<void> {
   }
   if (wanted("calm")) await calm(calmSeconds);
   if (wanted("idle")) figures.idle(await idleNodes());
-  figures.publish();
+  if (wanted("programs")) await programFailovers(Math.ceil(kills / 6));
+  if (only?.join() !== "programs") figures.publish();
 }
 
 await main();

@@ -3,7 +3,8 @@ import { within } from "../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { LockObservation } from "../wire/lock-observation.js";
-import { checkedDeadline, checkText } from "./arguments.js";
+import { parseLockName } from "../wire/named-locks.js";
+import { checkedDeadline } from "./arguments.js";
 import type { LockLink } from "./lock-link.js";
 
 const ATTEMPT_MS = 1_500;
@@ -37,7 +38,7 @@ export class LockObservers {
   ) {}
 
   async *observe(name: string, options: ObserveOptions): AsyncGenerator<LockHolder | null> {
-    checkText("name", name);
+    parseLockName(name);
     const { signal, deadlineMs = this.deadlineMs } = options;
     checkedDeadline(deadlineMs);
     if (this.#isClosed) throw new HoldfastError(ErrorCode.CANCELLED, "the session was closed");

@@ -1,6 +1,6 @@
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { checkedLockTimeout, checkedLockValue, parseLockName, VALUES_NEED_14 } from "../wire/named-locks.js";
-import { checkedDeadline, checkText } from "./arguments.js";
+import { checkedDeadline } from "./arguments.js";
 import type { SessionEngine } from "./engine.js";
 import { FileLocks } from "./file-lock.js";
 import { LockClaims } from "./lock-claims.js";
@@ -86,7 +86,6 @@ export class NamedLocks {
   /** Null: another client holds it, and the call was not to wait. */
   async take(name: string, options: NamedLockOptions, waits: boolean): Promise<NamedLock | null> {
     const { runtime, settings, info } = this.#engine;
-    checkText("name", name);
     const lockName = parseLockName(name);
     const deadlineMs = checkedDeadline(options.deadlineMs ?? (waits ? Infinity : settings.deadlineMs));
     const wanted: LockWanted = {

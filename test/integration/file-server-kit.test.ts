@@ -107,7 +107,10 @@ const BROKEN: readonly { what: string; from: string; to: string; noticedBy: RegE
   {
     what: "passes over the refusal of an epoch that is over",
     from: `await command("storeKey", { key: record.key, epoch: record.epoch, state });
-    await command("finishEffect", { effectId: effect.id });
+    await command("finishEffect", { effectId: effect.id }).catch((error) => {
+        if (error.code !== "NO_CHANGE")
+            throw error;
+    });
     mustHoldLease();`,
     to: `await command("storeKey", { key: record.key, epoch: record.epoch, state }).catch(() => null);
     await command("finishEffect", { effectId: effect.id }).catch(() => null);`,

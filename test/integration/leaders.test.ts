@@ -1,29 +1,33 @@
 import assert from "node:assert/strict";
-import { type ChildProcess, execFile, spawn, spawnSync } from "node:child_process";
+import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { cpSync, existsSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
-import { promisify } from "node:util";
 import { ended, TestCluster, until } from "./cluster.js";
+import {
+  buildLeaders,
+  commandsWith,
+  has,
+  hasOtherLanguages,
+  PYTHON,
+  root,
+  shellIn,
+} from "./leader-programs.js";
 
-const root = fileURLToPath(new URL("../../..", import.meta.url));
-const GUIDE = readFileSync(join(root, "docs/coding/protocol.md"), "utf8");
 const WITHIN_MS = 90_000;
-/** Debian's own, which has its packages. */
-const PYTHON = "/usr/bin/python3";
-
-/** The guide's block of commands that has this word. */
-function commandsWith(word: string): string {
-  const blocks = [...GUIDE.matchAll(/```sh\n(.*?)```/gs)].map(([, block = ""]) => block);
-  return blocks.find((block) => block.includes(word)) ?? assert.fail(`the guide has no ${word}`);
-}
-
-function has(program: string, ...args: string[]): boolean {
-  return spawnSync(program, args).status === 0;
-}
+const TURNS = ["go", "python", "script", "second", "last"];
+const FOLLOWER_PY = `from holdfast_locks import Locks
+for holder in Locks.from_environment().observe("leader"):
+    print(holder.value if holder else "nobody", flush=True)`;
+const FOLLOWER_GO = `package main
+import ("context"; "fmt"; "log"; pb "holdfast/v1")
+func main() {
+  log.Fatal(Must(FromEnvironment()).Observe(context.Background(), "leader", func(holder *pb.ObserveReply) {
+    if holder == nil { fmt.Println("nobody") } else { fmt.Println(holder.Value) }
+  }))
+}`;
 
 /** A host's way to the nodes. Once it is cut, nothing passes and nothing is closed. */
 async function wayTo(cluster: TestCluster) {
@@ -68,16 +72,13 @@ describe("named locks in other languages", function () {
     rmSync(directory, { recursive: true, force: true });
   });
 
-  const env = () => ({ ...process.env, HOME: directory, no_proxy: "127.0.0.1", GRPC_GO_RETRY: "on" });
-  const shell = (script: string) =>
-    promisify(execFile)("sh", ["-ec", script], { cwd: directory, env: env() });
+  const shell = (script: string) => shellIn(directory, script);
 
-  it("each leader has at most 30 lines", () => {
-    for (const language of ["mjs", "py", "go"])
-      assert.ok(
-        readFileSync(join(root, `examples/leader.${language}`), "utf8").split("\n").length <= 31,
-        language,
-      );
+  it("a leader on the module for Python or Go has at most 15 lines", () => {
+    for (const language of ["py", "go"]) {
+      const text = readFileSync(join(root, `examples/leader.${language}`), "utf8");
+      assert.ok(text.trimEnd().split("\n").length <= 15, language);
+    }
   });
 
   it("grpcurl takes, renews and releases a lock as the guide says", async function () {
@@ -95,31 +96,35 @@ describe("named locks in other languages", function () {
     assert.equal((await cluster.cli("lock", "--wait", "0", "backup", "--", "true")).code, 0);
   });
 
-  it("leaders in Go, Python and JavaScript take turns, through a killed node and cut-off holders", async function () {
-    const hasGo = has("go", "version") && existsSync("/usr/share/gocode/src/google.golang.org/grpc");
-    if (!hasGo || !has(PYTHON, "-c", "import grpc, grpc_tools")) this.skip();
-    for (const name of ["proto", "examples"])
-      cpSync(join(root, name), join(directory, name), { recursive: true });
-    mkdirSync(join(directory, "stubs"));
-    const stubs = [
-      "-I",
-      "proto",
-      "--python_out=stubs",
-      "--grpc_python_out=stubs",
-      "proto/holdfast/v1/locks.proto",
-    ];
-    await shell(`${PYTHON} -m grpc_tools.protoc ${stubs.join(" ")}\n${commandsWith("go build")}`);
+  it("leaders in Go, Python and JavaScript take turns, through a killed node, a cut-off holder and a recall", async function () {
+    if (!hasOtherLanguages()) this.skip();
+    await buildLeaders(directory);
+    writeFileSync(join(directory, "examples/follower.go"), FOLLOWER_GO);
+    await shell(commandsWith("go build").split("\n").slice(2).join("\n").replaceAll("leader", "follower"));
 
     const log = join(directory, "leaders");
     const written = () => readFileSync(log, "utf8").split("\n").slice(0, -1);
     const start = (nodes: string, program: string, ...args: string[]): ChildProcess => {
+      const isFollower = args.at(-1) === "follower";
+      const PYTHONPATH = `${join(directory, "stubs")}:${join(directory, "examples")}`;
       const child = spawn(program, args, {
-        stdio: ["ignore", openSync(log, "a"), "pipe"],
-        env: { ...env(), NODES: nodes, PYTHONPATH: join(directory, "stubs") },
+        stdio: ["ignore", isFollower ? "pipe" : openSync(log, "a"), "pipe"],
+        env: { ...process.env, no_proxy: "127.0.0.1", NODES: nodes, PYTHONPATH },
       });
       undo.push(() => child.kill("SIGKILL"));
       return child;
     };
+    const followers = [[join(directory, "follower")], [PYTHON, "-c", FOLLOWER_PY]].map(
+      ([program = "", ...args]) => {
+        const seen: string[] = [];
+        const { stdout } = start(cluster.endpoints, program, ...args, "follower");
+        stdout?.on("data", (text: Buffer) => seen.push(...text.toString().trim().split("\n")));
+        return seen;
+      },
+    );
+    const followersSee = (name: string) =>
+      until(`the followers see ${name}`, WITHIN_MS, () => followers.every((seen) => seen.at(-1) === name));
+    await followersSee("nobody");
     const leads = async (name: string, leader: ChildProcess) => {
       const from = written().length;
       const isBusy = () =>
@@ -135,11 +140,11 @@ describe("named locks in other languages", function () {
         return lock?.waiters.length === count ? lock : null;
       });
 
-    const [ofGo, ofPython] = [await wayTo(cluster), await wayTo(cluster)];
-    undo.push(ofGo.close, ofPython.close);
+    const ofGo = await wayTo(cluster);
+    undo.push(ofGo.close);
     const go = start(ofGo.nodes, join(directory, "leader"), "go");
     await leads("go", go);
-    const python = start(ofPython.nodes, PYTHON, join(root, "examples/leader.py"), "python");
+    const python = start(cluster.endpoints, PYTHON, join(directory, "examples/leader.py"), "python");
     const { owner } = await waiting(1);
     await cluster.kill(owner);
     await leads("go", go);
@@ -149,17 +154,33 @@ describe("named locks in other languages", function () {
     await leads("python", python);
     const script = start(cluster.endpoints, process.execPath, join(root, "examples/leader.mjs"), "script");
     await waiting(1);
-    ofPython.cut();
     const endOfPython = ended(python);
+    const transfer = await cluster.cli("transfer", "--lock", "leader");
+    assert.match(transfer.stdout, /^lock leader has passed from holder \S+ to script\n$/, transfer.stderr);
     await leads("script", script);
+    await followersSee("script");
 
-    for (const end of [endOfGo, endOfPython]) assert.notEqual((await end).code, 0);
+    // Python tells of a loss first too.
+    const ofPython = await wayTo(cluster);
+    undo.push(ofPython.close);
+    const second = start(ofPython.nodes, PYTHON, join(directory, "examples/leader.py"), "second");
+    await waiting(1);
+    script.kill("SIGKILL");
+    await leads("second", second);
+    const last = start(cluster.endpoints, join(directory, "leader"), "last");
+    await waiting(1);
+    ofPython.cut();
+    await leads("last", last);
+    await followersSee("last");
+
+    for (const end of [endOfGo, endOfPython]) assert.equal((await end).code, 0);
+    for (const seen of followers) assert.deepEqual(seen, ["nobody", ...TURNS]);
     const turns = written()
       .filter((line, i, all) => line !== all[i - 1])
       .map((line) => line.split(" "));
     assert.deepEqual(
       turns.map(([name]) => name),
-      ["go", "python", "script"],
+      TURNS,
     );
     const tokens = turns.map(([, token]) => Number(token));
     assert.deepEqual(

@@ -78,9 +78,9 @@ describe("the recipes of the manual", function () {
   });
 
   it("leader: one that was stopped and wakes up writes nothing more", async () => {
-    const first = start("leader", "first");
+    const first = start("fenced-leader", "first");
     await until("the first leads", WITHIN_MS, () => lines("jobs.log").length > 2);
-    start("leader", "second");
+    start("fenced-leader", "second");
     await killOwnerOf("first");
     const seen = lines("jobs.log").length;
     await until(

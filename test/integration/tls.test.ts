@@ -145,7 +145,7 @@ describe("a cluster with TLS", function () {
         fromRevision = progressRevision || fromRevision;
         watched.push(
           ...(events ?? []).map(
-            (event) => `${event.text} ${event.effect?.key} ${event.operation?.items?.[0]?.key}`,
+            (event) => `${event.kind} ${event.text} ${event.effect?.key} ${event.operation?.items?.[0]?.key}`,
           ),
         );
       };
@@ -170,12 +170,13 @@ describe("a cluster with TLS", function () {
       await assert.rejects(server("intruder", "mail").register(), denied);
       await assert.rejects(server("mail-a", "web").register(), denied);
       await stranger.claim("public-name", Buffer.of());
+      await stranger.leave();
       await until("the watch has the last event", 60_000, () => {
         assert.equal(ended, "");
-        return watched.some((text) => text.includes("public-name"));
+        return watched.some((text) => /^node-down .*\bweb\b/.test(text));
       });
       assert.deepEqual(
-        watched.filter((text) => text.includes("secret")),
+        watched.filter((text) => /secret|public-name/.test(text)),
         [],
       );
       assert.match(await cli(operator, "keys", "--show-state"), /secret-state/);

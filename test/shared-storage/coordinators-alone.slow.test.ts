@@ -1,8 +1,13 @@
 import assert from "node:assert/strict";
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { type ChildProcess, spawn } from "node:child_process";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { parse, stringify } from "yaml";
+import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
+import { parse, parseDocument, stringify } from "yaml";
 import { connectKeys, type ResumeKeys } from "../../src/client/index.js";
+import { buildLeaders, hasOtherLanguages, PYTHON } from "../integration/leader-programs.js";
 import { ADDRESSES, NODE_NAMES } from "../lab/addresses.js";
 import { BareHosts, must, shell } from "../lab/bare-hosts.js";
 import { cephStorage } from "../lab/ceph.js";
@@ -18,6 +23,10 @@ const DIRECTORY = "/root/holdfast-cluster";
 const PROGRAM = '#!/bin/sh\nexec node /usr/local/lib/holdfast/bin/holdfast.js "$@"';
 const confirmed = (commands: string) => commands.replace("holdfast deploy", "$& --yes");
 const OF_STORAGE = /storage|share|fence|mount|keepalived|virtual IP/i;
+
+interface Listed {
+  readonly items: { readonly waiters: unknown[] }[];
+}
 
 describe("a cluster of coordinators alone, by the manual's commands", function () {
   this.timeout(5 * WITHIN_MS);
@@ -83,6 +92,86 @@ describe("a cluster of coordinators alone, by the manual's commands", function (
     const claimed = await keys.claim("session", Buffer.from("first"), { deadlineMs: WITHIN_MS });
     assert.equal(claimed.owner, "files-a");
     epoch = Number(claimed.epoch);
+  });
+
+  it("keeps leaders in three languages over TLS, through a silent host and five rolling restarts", async function () {
+    if (!hasOtherLanguages()) this.skip();
+    const directory = mkdtempSync(join(tmpdir(), "holdfast-leaders-"));
+    const programs: ChildProcess[] = [];
+    try {
+      await buildLeaders(directory);
+      await must(operator, "holdfast certs user worker --folder holdfast-cluster/certs");
+      const certificate = (name: string) => operator.path(`${DIRECTORY}/certs/${name}`);
+      const env = {
+        NODES: hosts.map(({ address }) => `${address}:7401`).join(),
+        HOLDFAST_TLS_CA: certificate("ca.crt"),
+        HOLDFAST_TLS_CERT: certificate("worker.crt"),
+        HOLDFAST_TLS_KEY: certificate("worker.key"),
+        HOLDFAST_TLS_NAME: "nodes.holdfast.internal",
+        PYTHONPATH: join(directory, "stubs"),
+      };
+      const commands = {
+        go: [join(directory, "leader")],
+        python: [PYTHON, join(directory, "examples/leader.py")],
+        script: [process.execPath, join(CHECKOUT, "examples/leader.mjs")],
+      };
+      const lines: string[] = [];
+      const waiters = async () =>
+        (JSON.parse(await must(operator, "holdfast locks -o json")) as Listed).items[0]?.waiters.length;
+      const order = ["go", "python", "script", "go", "python"] as const;
+      for (const [i, name] of order.entries()) {
+        const [program = "", ...args] = commands[name];
+        const child = spawn(program, [...args, `${name}-${i}`], {
+          env,
+          stdio: ["ignore", "pipe", "inherit"],
+        });
+        createInterface(child.stdout).on("line", (line) => line !== lines.at(-1) && lines.push(line));
+        programs.push(child);
+        await until(`${name} has its place`, WITHIN_MS, async () => (await waiters()) === i);
+      }
+      const plan = read("cluster.yaml");
+      const pids = () => Promise.all(hosts.map((host) => must(host, "cat /var/lib/holdfast/pid")));
+      const roll = async (delayMs: number | null) => {
+        const before = await pids();
+        const edited = parseDocument(plan);
+        if (delayMs !== null) edited.setIn(["settings", "options", "loopDelayDegradedMs"], delayMs);
+        writeFileSync(
+          operator.path(`${DIRECTORY}/cluster.yaml`),
+          delayMs === null ? plan : edited.toString(),
+        );
+        await must(operator, "holdfast deploy --yes");
+        assert.ok((await pids()).every((pid, i) => pid !== before[i]));
+      };
+      const fallSilent = async (host: Host) => {
+        await host.cable("down");
+        // Longer than the lock's timeout: a leader that stays with this host would lose it.
+        await sleep(11_000);
+        await host.cable("up");
+        await healthyStatus();
+      };
+      // Go and Python begin at the first node. Each language leads through a rolling restart, and waits through others.
+      const rounds = [
+        () => fallSilent(hosts[0] as Host).then(() => roll(5_001)),
+        () => roll(5_002).then(() => roll(5_003)),
+        () => roll(5_004),
+        () => roll(null),
+      ];
+      for (const [turn, round] of rounds.entries()) {
+        await round();
+        await until("all others wait", WITHIN_MS, async () => (await waiters()) === order.length - 1 - turn);
+        assert.equal(lines.length, turn + 1, lines.join());
+        assert.equal(programs.filter(({ exitCode }) => exitCode === null).length, order.length - turn);
+        await must(operator, "holdfast transfer --lock leader");
+        await until("the next one leads", WITHIN_MS, () => lines.length === turn + 2);
+      }
+      assert.deepEqual(
+        lines.map((line) => line.split(" ")[0]),
+        order.map((name, i) => `${name}-${i}`),
+      );
+    } finally {
+      for (const program of programs) program.kill("SIGKILL");
+      rmSync(directory, { recursive: true, force: true });
+    }
   });
 
   it("is changed from no directory of another cluster, from no old copy, and by no second run", async () => {

@@ -323,13 +323,19 @@ describe("a named lock", () => {
 
 describe("holders of a named lock in the lean world", () => {
   it("never overlap, although they act on `lost` alone", async () => {
-    let handovers = 0;
-    for (const seed of [1_008, 1_011]) {
+    const unseen = new Set([
+      "named lock passed on from a holder that knew first",
+      "watchdog reported a holder",
+      "watchdog reported a key server",
+      "holder of a named lock observed",
+      "holder of a named lock recalled",
+    ]);
+    for (let seed = 1_008; unseen.size > 0 && seed < 1_128; seed += 3) {
       const { failure, tally } = await runLean(seed);
       assert.equal(failure, null, `make sim WORLD=lean SEED=${seed}`);
-      handovers += tally.situations.get("named lock passed on from a holder that knew first") ?? 0;
+      for (const situation of tally.situations.keys()) unseen.delete(situation);
     }
-    assert.ok(handovers > 0);
+    assert.deepEqual([...unseen], []);
   });
 });
 

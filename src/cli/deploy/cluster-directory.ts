@@ -260,8 +260,17 @@ export class ClusterDirectory {
   }
 }
 
+/** In every host's certificate, for gRPC clients that verify all nodes against one name. No name server has to know it. */
+const SHARED_NAME = "nodes.holdfast.internal";
+
 function certifiedNames(plan: Plan, host: PlannedHost): string[] {
-  const names = [...(plan.dnsNames ?? []), host.dnsName, host.address, ...virtualAddresses(plan)];
+  const names = [
+    ...(plan.dnsNames ?? []),
+    host.dnsName,
+    host.address,
+    ...virtualAddresses(plan),
+    SHARED_NAME,
+  ];
   return [...new Set(names.filter((name) => name !== undefined))];
 }
 

@@ -22,7 +22,7 @@ export function reportUnresolved(tx: Tx, command: Decoded<v1.IReportUnresolved>)
     effect.r.owner !== command.node ||
     effect.r.ownerIncarnation !== command.nodeIncarnation
   )
-    return fail(ErrorCode.NO_CHANGE, `${command.node} has no effect ${command.effectId} under a resume key`);
+    return fail(ErrorCode.NO_CHANGE, `${command.node} has no intent ${command.effectId} under a resume key`);
   effect.r.unresolved = command.reason;
   tx.store.touch(effect);
   return {};
@@ -37,15 +37,19 @@ export function dropIntents(tx: Tx, command: Decoded<v1.IDropIntents>): v1.IComm
     return fail(ErrorCode.UNKNOWN_KEY, `no resume key "${command.key}" is known`, { next: "holdfast keys" });
   const unfinished = tx.store.effects.ofKey(key.key);
   if (unfinished.length === 0)
-    return fail(ErrorCode.NO_CHANGE, `resume key "${key.key}" has no unfinished effect`);
+    return fail(ErrorCode.NO_CHANGE, `resume key "${key.key}" has no unfinished intent`);
   const dropped = unfinished.filter(({ r }) => r.unresolved !== "" || isOrphaned(tx.store, key));
   if (dropped.length === 0)
-    return fail(ErrorCode.PRECONDITION_FAILED, `${key.owner} may be running the effect of "${key.key}"`, {
-      next: `wait for it, or stop ${key.owner}`,
-    });
+    return fail(
+      ErrorCode.PRECONDITION_FAILED,
+      `${key.owner} may still work on the intent under "${key.key}"`,
+      {
+        next: `wait for it, or stop ${key.owner}`,
+      },
+    );
   for (const effect of dropped) {
     dropEffect(tx, effect);
-    const text = `the intent of effect ${effect.r.id} under key ${key.key} is dropped${byWhom(command)}`;
+    const text = `intent ${effect.r.id} under key ${key.key} is dropped${byWhom(command)}`;
     tx.emit(EventKind.keyIntentDropped, "", text, keyEvent(tx, key));
   }
   return {};

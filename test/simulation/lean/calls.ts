@@ -8,13 +8,15 @@ const READS = [
   ...["read", "stat", "list", "ping", "resolve", "pauseReport", "space", "fetch", "ranges", "lookup"],
   ...["testLock", "locate", "handleState"],
 ];
+/** These pass the file node by, and holders.ts checks them. */
+const OF_NAMED_LOCKS = ["acquireNamedLock", "releaseNamedLock", "renewNamedLocks", "observeNamedLock"];
 
 /** The bodies of `FileRequest` in this text of files.proto that change something. */
 export function changingCalls(contract = readFileSync(CONTRACT, "utf8")): string[] {
   const [, bodies = ""] = /^message FileRequest \{.*?oneof body \{(.*?)\}/ms.exec(contract) ?? [];
   return [...bodies.matchAll(/\w+ (\w+) = \d+;/g)]
     .map(([, field = ""]) => field.replace(/_(.)/g, (_, letter: string) => letter.toUpperCase()))
-    .filter((call) => !READS.includes(call));
+    .filter((call) => !READS.includes(call) && !OF_NAMED_LOCKS.includes(call));
 }
 
 const CHANGING_CALLS = changingCalls();

@@ -1,10 +1,17 @@
-import { connectOver, ErrorCode, HoldfastError, type NamedLock } from "../../../src/client/index.js";
+import {
+  connectOver,
+  ErrorCode,
+  HoldfastError,
+  type NamedLock,
+  type Session,
+} from "../../../src/client/index.js";
 import { SimClock, SimProcess, Violation } from "../../../src/testing/sim/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
 import { LocksCaller } from "./named-lock-caller.js";
 import { note } from "./node.js";
 import { SECOND_US } from "./outages.js";
 import { whenSpace } from "./space.js";
+import { LeanWatchdog } from "./watchdog.js";
 import type { LeanWorld } from "./world.js";
 
 /** In the network; each holder has its own. */
@@ -16,6 +23,12 @@ export function hasHolders(seed: number): boolean {
   return seed >= 1_000 && seed % 3 === 0;
 }
 
+interface Program {
+  readonly session: Session;
+  readonly process: SimProcess;
+  readonly place: number;
+}
+
 interface Holding {
   readonly name: string;
   readonly token: number;
@@ -25,12 +38,14 @@ interface Holding {
 
 /**
  * Programs that take turns at one named lock, and act on `lost` alone. Their clocks drift, their event loops block, and they are cut
- * off from all nodes. A third uses the Locks service. No two may believe at once that they hold it.
+ * off from all nodes or killed. A third uses the Locks service, and a fourth observes. No two may believe at once that they hold it.
  */
 export class Holders {
   private readonly holding = new Set<Holding>();
   private lastToken = 0;
-  private grants = 0;
+  private observedToken = 0;
+  /** By token. */
+  private readonly names = new Map<number, string>();
 
   constructor(
     private readonly world: LeanWorld,
@@ -38,37 +53,59 @@ export class Holders {
   ) {}
 
   start(): void {
-    for (const i of [0, 1]) this.world.follow(this.run(`holder ${i + 1}`, FIRST_PLACE + i));
-    this.world.follow(this.runUnary(new LocksCaller(this.world, this.world.sim.seeds.stream("Locks"))));
+    const { world } = this;
+    for (const i of [0, 1]) world.follow(this.supervise(`holder ${i + 1}`, FIRST_PLACE + i));
+    world.follow(this.runUnary(new LocksCaller(world, world.sim.seeds.stream("Locks"))));
+    world.follow(this.observe(FIRST_PLACE + 2));
+    world.follow(this.recall());
   }
 
-  /** Resolves with the next grant. */
+  /** Resolves with the next grant, once the observer has seen it or a later one. */
   async progress(): Promise<void> {
-    for (const before = this.grants; this.grants === before; ) await this.world.pause(SECOND_US / 10);
+    const before = this.lastToken;
+    while (this.lastToken === before || this.observedToken <= before) await this.world.pause(SECOND_US / 10);
   }
 
-  private async run(name: string, place: number): Promise<void> {
+  private async connect(name: string, place: number, watchdog?: LeanWatchdog): Promise<Program> {
     const { world, prng } = this;
     const { sim } = world;
     const clock = new SimClock(sim, 0.995 + prng.fraction() / 100, 5_000);
     const process = new SimProcess(sim, clock, sim.seeds.stream(name));
     const options = { nodes: prng.shuffle(world.addresses), deadlineMs: 300_000, sessionTimeoutMs: 300_000 };
-    const network = world.streams.clientNetwork(place, process);
+    const network = { ...world.streams.clientNetwork(place, process), watchdog };
     const session = await whenSpace(world, () =>
       connectOver(network, process.runtime(), { ...options, witness: false }),
     );
-    const timeoutMs = prng.pick(TIMEOUTS_MS);
-    for (;;) {
-      const deadlineMs = prng.pick([300, 2_000, Infinity]);
-      const lock = await whenSpace(world, () => session.lock("leader", { timeoutMs, deadlineMs })).catch(
-        unlessLate,
-      );
-      if (lock !== null) await this.hold(name, lock, process, place);
-      await world.pause(prng.exponential(SECOND_US / 2));
+    return { session, process, place };
+  }
+
+  /** Starts the program again at once, so a late report meets its next run. */
+  private async supervise(name: string, place: number): Promise<void> {
+    for (let life = 1; ; life++) {
+      const watchdog = new LeanWatchdog(this.world, this.prng);
+      await this.run(name, await this.connect(`${name}.${life}`, place, watchdog));
+      watchdog.processEnded();
     }
   }
 
-  private async hold(name: string, lock: NamedLock, process: SimProcess, place: number): Promise<void> {
+  /** Resolves when the program has been killed. */
+  private async run(name: string, program: Program): Promise<void> {
+    const { world, prng } = this;
+    const timeoutMs = prng.pick(TIMEOUTS_MS);
+    while (program.process.alive) {
+      const options = {
+        timeoutMs,
+        deadlineMs: prng.pick([300, 2_000, Infinity]),
+        value: name,
+        watchdog: true,
+      };
+      const lock = await whenSpace(world, () => program.session.lock("leader", options)).catch(unlessLate);
+      if (lock !== null) await this.hold(name, lock, program);
+      if (program.process.alive) await world.pause(prng.exponential(SECOND_US / 2));
+    }
+  }
+
+  private async hold(name: string, lock: NamedLock, { process, place }: Program): Promise<void> {
     const { world, prng } = this;
     let [isBlocked, hasHeard] = [false, false];
     // A process that is blocked runs no timer, so its first look at the signal counts.
@@ -76,7 +113,10 @@ export class Holders {
     this.check(holding);
     this.holding.add(holding);
     lock.lost.addEventListener("abort", () => (hasHeard = true));
-    const fault = prng.pick(["none", "none", "cut off", "blocked"]);
+    lock.recalled.addEventListener("abort", () =>
+      world.sim.tally.situation("holder of a named lock recalled"),
+    );
+    const fault = prng.pick(["none", "none", "cut off", "blocked", "killed"]);
     const harm = (isHarmed: boolean) => {
       isBlocked = isHarmed && fault === "blocked";
       if (fault === "blocked") process.pause(isHarmed);
@@ -88,6 +128,10 @@ export class Holders {
     };
     await world.pause(prng.exponential(SECOND_US / 4));
     note(world.sim, `${holding.name} holds token ${lock.token}; its fault: ${fault}`);
+    if (fault === "killed") {
+      this.holding.delete(holding);
+      return process.end();
+    }
     harm(true);
     await world.pause(prng.below(fault === "none" ? SECOND_US : 5 * SECOND_US));
     harm(false);
@@ -95,14 +139,48 @@ export class Holders {
     await lock.release();
   }
 
+  private async observe(place: number): Promise<void> {
+    const { session } = await this.connect("observer", place);
+    for await (const holder of session.observe("leader")) {
+      if (holder === null) continue;
+      if (holder.token <= this.observedToken)
+        throw new Violation(
+          "an observer never goes back",
+          `token ${holder.token} after ${this.observedToken}`,
+        );
+      this.observedToken = holder.token;
+      this.agree(holder.token, holder.value);
+    }
+  }
+
+  /** The holder and the observer may learn of a grant in either order. */
+  private agree(token: number, name: string): void {
+    const other = this.names.get(token);
+    if (other === name) this.world.sim.tally.situation("holder of a named lock observed");
+    else if (other !== undefined) throw new Violation("an observer sees the holder", `${name}, or ${other}`);
+    this.names.set(token, name);
+  }
+
+  /** An operator asks for the lock, sometimes by force. */
+  private async recall(): Promise<void> {
+    const { world, prng } = this;
+    for (;;) {
+      await world.pause(prng.exponential(3 * SECOND_US));
+      const { process, replica } = prng.pick(world.nodes);
+      const recallLock = { name: "leader", token: this.lastToken, force: prng.chance(0.5) };
+      process?.bind(() => void replica?.propose({ recallLock }))();
+    }
+  }
+
   /** It follows protocol.md: it renews before it counts on the lock, and sometimes stops renewing. */
   private async runUnary(caller: LocksCaller): Promise<void> {
     const { world, prng } = this;
+    const name = "the caller of Locks";
     for (let turn = 0; ; turn++, await world.pause(prng.exponential(SECOND_US / 2))) {
       const mine = { name: "leader", holder: `turn ${turn}`, timeoutMs: prng.pick(TIMEOUTS_MS) };
-      const token = await caller.acquire({ ...mine, waitMs: prng.pick([0, 300, 2_000]) });
+      const token = await caller.acquire({ ...mine, value: name, waitMs: prng.pick([0, 300, 2_000]) });
       let untilUs = token === 0 ? 0 : await caller.renew({ ...mine, token });
-      const holding = { name: "the caller of Locks", token, believes: () => world.sim.nowUs < untilUs };
+      const holding = { name, token, believes: () => world.sim.nowUs < untilUs };
       if (holding.believes()) {
         this.check(holding);
         this.holding.add(holding);
@@ -124,7 +202,7 @@ export class Holders {
     if (token <= this.lastToken)
       throw new Violation("tokens grow", `${name} got token ${token} after ${this.lastToken}`);
     this.lastToken = token;
-    this.grants += 1;
+    this.agree(token, name);
     for (const other of this.holding) {
       if (other.believes())
         throw new Violation(

@@ -6,6 +6,7 @@ import type { SimProcess } from "../../../src/testing/sim/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import { v1 } from "../../../src/wire/index.js";
+import type { LeanWatchdog } from "./watchdog.js";
 import type { LeanWorld } from "./world.js";
 
 /** Each connection to this address leads to some node. */
@@ -39,6 +40,7 @@ function copied<T>(
 export class KeyNetwork implements ClientNetwork {
   /** Until then the server's host is cut off. */
   cutUntilUs = 0;
+  watchdog: LeanWatchdog | undefined;
 
   constructor(
     private readonly world: LeanWorld,

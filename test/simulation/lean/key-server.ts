@@ -10,8 +10,10 @@ import { resolveOptions } from "../../../src/client/options.js";
 import { addressOf } from "../../../src/testing/cluster-world/cluster-node.js";
 import { SimClock, SimProcess, Violation } from "../../../src/testing/sim/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
+import { hasHolders } from "./holders.js";
 import { BALANCER, KeyNetwork } from "./key-network.js";
 import { note } from "./node.js";
+import { LeanWatchdog } from "./watchdog.js";
 import type { LeanWorld } from "./world.js";
 
 const DEADLINE_MS = 4_000;
@@ -69,6 +71,8 @@ export class KeyServer {
     const { world, prng, name } = this;
     const process = new SimProcess(world.sim, this.clock, world.sim.seeds.stream(`${name}.${++this.life}`));
     const network = new KeyNetwork(world, process, prng, this.isBehindBalancer);
+    if (hasHolders(world.sim.seeds.seed))
+      network.watchdog = new LeanWatchdog(world, world.sim.seeds.stream(`watchdog of ${name}.${this.life}`));
     const nodes = this.isBehindBalancer
       ? [BALANCER]
       : prng.shuffle(world.members.map(({ raftId }) => addressOf(raftId ?? 0)));
@@ -91,6 +95,7 @@ export class KeyServer {
         group: "ledger",
         address: name,
         leaseMs: this.leaseMs,
+        watchdog: network.watchdog !== undefined,
         resolve,
         onRecall: ({ key }) => void epochs.delete(key),
         onLeaseLost: restart,
@@ -102,6 +107,7 @@ export class KeyServer {
 
   kill(): void {
     this.running?.process.end();
+    this.running?.network.watchdog?.processEnded();
     this.running = null;
   }
 

@@ -1,0 +1,172 @@
+"""Holdfast's named locks for Python. Copy this file; it needs grpcio and the stubs of locks.proto."""
+import logging, os, pathlib, threading, time, uuid
+
+import grpc
+from grpc import StatusCode
+from holdfast.v1 import locks_pb2 as pb, locks_pb2_grpc
+
+# A silent host gives no error, so every call has this deadline, and then goes to the next node.
+ATTEMPT_S = 1.0
+PAUSE_S = 0.05
+ELSEWHERE = {
+    StatusCode.UNAVAILABLE, StatusCode.DEADLINE_EXCEEDED, StatusCode.CANCELLED, StatusCode.INTERNAL, StatusCode.UNKNOWN
+}
+
+
+class Locks:
+    """A client of the nodes in a list of "host:port". Threads may share it."""
+
+    def __init__(self, nodes, credentials=None, server_name=None):
+        options = [("grpc.max_reconnect_backoff_ms", 1000), ("grpc.enable_http_proxy", 0)]
+        if server_name:
+            options.append(("grpc.ssl_target_name_override", server_name))
+        channels = [
+            grpc.secure_channel(node, credentials, options) if credentials else grpc.insecure_channel(node, options)
+            for node in nodes
+        ]
+        self._stubs = [locks_pb2_grpc.LocksStub(channel) for channel in channels]
+        self._stub = self._stubs[0]
+        self._failures = 0
+
+    @classmethod
+    def from_environment(cls):
+        """Reads NODES, and for TLS the files in HOLDFAST_TLS_CA, HOLDFAST_TLS_CERT and HOLDFAST_TLS_KEY."""
+        nodes = os.environ.get("NODES", "127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403").split(",")
+        if not os.environ.get("HOLDFAST_TLS_CA"):
+            return cls(nodes)
+        pems = [pathlib.Path(os.environ[f"HOLDFAST_TLS_{part}"]).read_bytes() for part in ("CA", "KEY", "CERT")]
+        return cls(nodes, grpc.ssl_channel_credentials(*pems), os.environ.get("HOLDFAST_TLS_NAME"))
+
+    def lock(self, name, value="", timeout=60, shared=False):
+        """Waits for the lock, which outlives this program by `timeout` seconds."""
+        while True:
+            lock = Lock(self, name, timeout)
+            try:
+                if lock._acquire(value, shared):
+                    return lock
+            except BaseException:
+                lock.release()
+                raise
+            lock.release()
+
+    def observe(self, name, patience=30):
+        """Yields the holder, with its `value` and `token`, or None, and then each change.
+
+        Raises the last error after `patience` seconds without a node that has a quorum.
+        """
+        last, heard_at = None, time.monotonic()
+        while True:
+            stub, has_replied = self._stub, False
+            try:
+                for holder in stub.Observe(pb.ObserveRequest(name=name), timeout=2 * ATTEMPT_S):
+                    has_replied, self._failures = True, 0
+                    if holder != last:
+                        yield holder if holder.token else None
+                    last, heard_at = holder, time.monotonic()
+            except grpc.RpcError as error:
+                if time.monotonic() - heard_at > patience:
+                    raise
+                if not has_replied:
+                    self._failed(stub, error)
+
+    def _failed(self, stub, error):
+        """Turns to the next node, or raises an error that every node would give."""
+        if error.code() not in ELSEWHERE:
+            raise error
+        self._stub = self._stubs[(self._stubs.index(stub) + 1) % len(self._stubs)]
+        self._failures += 1
+        if self._failures == 10 * len(self._stubs):
+            logging.warning("holdfast: no node responds, still trying: %s", error.details())
+        time.sleep(PAUSE_S)
+
+
+class Lock:
+    """`token` is a fencing token. `lost` is set before another client can get the lock, `recalled` when an operator asks for it."""
+
+    def __init__(self, locks, name, timeout):
+        self.token, self.lost, self.recalled = 0, threading.Event(), threading.Event()
+        self._locks, self._timeout, self._valid_until = locks, timeout, 0.0
+        self._mine = {"name": name, "holder": str(uuid.uuid4())}
+
+    def held(self):
+        """Asks the clock, so it is also right when the program wakes up from a pause."""
+        return time.monotonic() < self._valid_until and not self.lost.is_set()
+
+    def release(self):
+        """Tries each node once. Without a cluster the lock is left to its timeout."""
+        self.lost.set()
+        for _ in self._locks._stubs:
+            stub = self._locks._stub
+            try:
+                stub.Release(pb.ReleaseRequest(**self._mine), timeout=ATTEMPT_S)
+                return
+            except grpc.RpcError as error:
+                if error.code() not in ELSEWHERE:
+                    return
+                self._locks._failed(stub, error)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.release()
+
+    def _acquire(self, value, shared):
+        """False: this holder has ended before the program could use the lock."""
+        request = pb.AcquireRequest(**self._mine, timeout_ms=round(self._timeout * 1000), value=value, shared=shared)
+        while not self.held():
+            stub = self._locks._stub
+            try:
+                self.token = self.token or self._wait(stub, request)
+                if not self._renew(stub, ATTEMPT_S):
+                    return False
+            except grpc.RpcError as error:
+                if error.code() == StatusCode.FAILED_PRECONDITION:
+                    return False
+                self._locks._failed(stub, error)
+        threading.Thread(target=self._keep, daemon=True).start()
+        return True
+
+    def _wait(self, stub, request):
+        """The Acquire has no deadline, or the waiter would leave the queue. Renewals beside it show whether the node is alive."""
+        call = stub.Acquire.future(request)
+        try:
+            while True:
+                try:
+                    return call.result(ATTEMPT_S).token
+                except grpc.FutureTimeoutError:
+                    self._renew(stub, ATTEMPT_S)
+        finally:
+            call.cancel()
+
+    def _renew(self, stub, deadline):
+        """False: this holder does not have the lock."""
+        sent = time.monotonic()
+        try:
+            reply = stub.Renew(pb.RenewRequest(**self._mine, token=self.token), timeout=deadline)
+        except grpc.RpcError as error:
+            if error.code() != StatusCode.NOT_FOUND:
+                raise
+            reply = None
+        self._locks._failures = 0
+        if reply is not None:
+            self._valid_until = sent + reply.valid_ms / 1000
+            if reply.recalled:
+                self.recalled.set()
+        return reply is not None
+
+    def _keep(self):
+        pause = every = min(self._timeout / 10, ATTEMPT_S)
+        try:
+            while not self.lost.wait(pause) and self.held():
+                stub, left = self._locks._stub, self._valid_until - time.monotonic()
+                try:
+                    if not self._renew(stub, min(ATTEMPT_S, self._timeout / 4, left)):
+                        return
+                    pause = every
+                except grpc.RpcError as error:
+                    if self.held():
+                        self._locks._failed(stub, error)
+                    pause = 0
+        finally:
+            self.lost.set()

@@ -1,0 +1,41 @@
+/** The example leaders in Go, Python and JavaScript, built as the guide says. */
+import assert from "node:assert/strict";
+import { execFile, spawnSync } from "node:child_process";
+import { cpSync, existsSync, mkdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+
+export const root = fileURLToPath(new URL("../../..", import.meta.url));
+const GUIDE = readFileSync(join(root, "docs/coding/protocol.md"), "utf8");
+/** Debian's own, which has its packages. */
+export const PYTHON = "/usr/bin/python3";
+
+/** The guide's block of commands that has this word. */
+export function commandsWith(word: string): string {
+  const blocks = [...GUIDE.matchAll(/```sh\n(.*?)```/gs)].map(([, block = ""]) => block);
+  return blocks.find((block) => block.includes(word)) ?? assert.fail(`the guide has no ${word}`);
+}
+
+export function has(program: string, ...args: string[]): boolean {
+  return spawnSync(program, args).status === 0;
+}
+
+export function hasOtherLanguages(): boolean {
+  const hasGo = has("go", "version") && existsSync("/usr/share/gocode/src/google.golang.org/grpc");
+  return hasGo && has(PYTHON, "-c", "import grpc, grpc_tools");
+}
+
+export function shellIn(directory: string, script: string) {
+  const env = { ...process.env, HOME: directory, no_proxy: "127.0.0.1" };
+  return promisify(execFile)("sh", ["-ec", script], { cwd: directory, env });
+}
+
+/** Leaves the program `leader`, and Python's `stubs` and `examples`, in the directory. */
+export async function buildLeaders(directory: string): Promise<void> {
+  for (const name of ["proto", "examples"])
+    cpSync(join(root, name), join(directory, name), { recursive: true });
+  mkdirSync(join(directory, "stubs"));
+  const stubs = "-I proto --python_out=stubs --grpc_python_out=stubs proto/holdfast/v1/locks.proto";
+  await shellIn(directory, `${PYTHON} -m grpc_tools.protoc ${stubs}\n${commandsWith("go build")}`);
+}
