@@ -13,12 +13,14 @@ import { figure, publish, table } from "./markdown.js";
 import { LiveMemory } from "./live-memory.js";
 
 const SCALE = Number(process.env["SCALE"] || 1);
-const SETTLE_MS = 5_000;
-const IDLE_MS = 15_000;
+const SETTLE_MS = 7_000;
+const IDLE_MS = 10_000;
 /** Longer than the leases and lock timeouts of the clients, so what the kill has cost is gone by then. */
 const AFTER_KILL_MS = 35_000;
 const TIMEOUT_MS = 30_000;
 const deadlineMs = 120_000;
+/** A session is idle only some seconds after its start. */
+const SESSIONS_A_SECOND = 200;
 
 /** Clients at rest. */
 interface Load {
@@ -66,7 +68,9 @@ async function sessionLoad(nodes: string[], count: number, locksEach: number): P
   const lose = (what: Session | NamedLock, why: unknown) => {
     if (lost.add(what).size === 1) console.error("the first loss:", why);
   };
-  const sessions = await many(count, 32, async (n) => {
+  const beganMs = performance.now();
+  const sessions = await many(count, 8, async (n) => {
+    await sleep(Math.max(0, beganMs + (1_000 * n) / SESSIONS_A_SECOND - performance.now()));
     const first = n % nodes.length;
     const session = await connect({ nodes: [...nodes.slice(first), ...nodes.slice(0, first)], deadlineMs });
     session.on("lost", (event) => lose(session, event));

@@ -15,6 +15,7 @@ import {
   tooLate,
 } from "./call.js";
 import { CallQueue, type QueueOwner } from "./call-queue.js";
+import type { Idleness } from "./idleness.js";
 import type { Links } from "./links.js";
 import type { ClientSettings } from "./options.js";
 import { neverKnown, Outcomes, unknownOutcome } from "./outcomes.js";
@@ -23,6 +24,7 @@ import { BusyMap } from "../runtime/busy-map.js";
 
 /** What the book of calls asks of the session around it. */
 export interface CallBookOwner {
+  readonly idleness: Idleness;
   /** See `FileRequest.silence_limit_ms`. */
   readonly silenceLimitMs: number;
   /** This node is the wrong one, or unwell: leave the link and find another. */
@@ -70,6 +72,7 @@ export class CallBook implements CallTaker, QueueOwner {
     this.#owner = owner;
     this.queue = new CallQueue(runtime, settings, links, this);
     this.outcomes = new Outcomes(runtime);
+    owner.idleness.uses.push(() => this.#waits.size > 0 || this.waitingSinceMs() !== null);
     this.#deadlines = new Deadlines(runtime, (call) =>
       this.#giveUp(call, new HoldfastError(ErrorCode.DEADLINE_EXCEEDED, tooLate(call))),
     );
@@ -93,6 +96,7 @@ export class CallBook implements CallTaker, QueueOwner {
       return Promise.reject(HoldfastError.from(thrown));
     }
     const nowMs = this.#runtime.clock.monotonicMs();
+    this.#owner.idleness.used(nowMs);
     const call = new Call(this.#nextId++, spec, nowMs + deadlineMs, begunAtMs ?? nowMs);
     call.uncertain = mayHaveHappened;
     if (begunAtMs !== undefined) this.#owner.continues(begunAtMs);

@@ -8,6 +8,7 @@ import { type ConnectionEvent, type ConnectionState, nextState } from "./connect
 import { type Attached, Connector } from "./connector.js";
 import { Endpoints } from "./endpoints.js";
 import { Emitter, type SessionEvents } from "./events.js";
+import { Idleness } from "./idleness.js";
 import type { FileLink } from "./link.js";
 import { Links, type LinksOwner } from "./links.js";
 import type { LockLeases } from "./lock-lease.js";
@@ -55,6 +56,7 @@ const PAUSE_MAX_MS = 120;
 export class Connection implements CallBookOwner, LinksOwner {
   readonly events = new Emitter<SessionEvents>();
   readonly calls: CallBook;
+  readonly idleness: Idleness;
   readonly endpoints: Endpoints;
   readonly clientGuid: Uint8Array;
   readonly #runtime: Runtime;
@@ -90,6 +92,8 @@ export class Connection implements CallBookOwner, LinksOwner {
     this.endpoints = new Endpoints(runtime.random, origin.nodes);
     this.#connector = new Connector(network, runtime, settings, this.endpoints);
     this.#pauses = new Backoff(runtime.random, PAUSE_FIRST_MS, PAUSE_MAX_MS);
+    this.idleness = new Idleness(runtime.clock, settings);
+    this.idleness.uses.push(() => this.#opened !== null || this.events.hasListener("nodeChange"));
     this.#links = new Links(network, runtime, settings, this);
     this.calls = new CallBook(runtime, settings, this.#links, this);
     this.calls.channelSequence = origin.channelSequence;
@@ -178,11 +182,24 @@ export class Connection implements CallBookOwner, LinksOwner {
       this.stop();
       return opened.reject(rejected ?? nowhere);
     }
-    this.#move("round-failed");
     const adviceMs = Math.max(0, ...errors.map((error) => error.extras.retryAfterMs ?? 0));
-    const pauseMs = Math.max(adviceMs, this.#pauses.next());
+    this.#wait(Math.max(adviceMs, this.#pauses.next(), this.#idlePauseMs()));
+  }
+
+  #wait(pauseMs: number): void {
+    this.#move("round-failed");
     this.#pause = this.#runtime.scheduler.after(pauseMs, () => this.#again());
   }
+
+  /** Idle sessions come back one by one, behind those that are in use. */
+  #idlePauseMs(): number {
+    const pauseMs = this.idleness.pauseMs(this.#wake);
+    return pauseMs === 0 ? 0 : 1 + this.#runtime.random.below(pauseMs);
+  }
+
+  readonly #wake = () => {
+    if (this.#state === "waiting") this.#again();
+  };
 
   #again(): void {
     this.#pause?.cancel();
@@ -277,7 +294,7 @@ export class Connection implements CallBookOwner, LinksOwner {
 
   lostAll(link: FileLink, reason: string, silent: boolean): void {
     if (silent) this.endpoints.avoid(link.address);
-    this.#lose(reason, silent);
+    this.#lose(reason, silent, true);
   }
 
   answered(): void {
@@ -338,7 +355,7 @@ export class Connection implements CallBookOwner, LinksOwner {
     }
   }
 
-  #lose(reason: string, silent = false): void {
+  #lose(reason: string, silent = false, hasFailed = silent): void {
     const node = this.#node;
     this.#links.close(silent);
     this.calls.queue.linkDown();
@@ -347,7 +364,10 @@ export class Connection implements CallBookOwner, LinksOwner {
     this.#raiseSequence();
     this.#move("link-lost");
     this.events.emit("disconnected", { node, reason });
-    if (this.#state === "connecting") this.connect();
+    if (this.#state !== "connecting") return;
+    const pauseMs = hasFailed ? this.#idlePauseMs() : 0;
+    if (pauseMs > 0) this.#wait(pauseMs);
+    else this.connect();
   }
 
   /** What a lost channel still holds is older than everything from now on (semantics.md B4). */

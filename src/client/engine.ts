@@ -60,6 +60,7 @@ export class SessionEngine implements ConnectionOwner, HandleHome {
       channelSequence: before === undefined ? 0 : (before.calls.channelSequence + 1) & 0xffff,
     };
     this.connection = new Connection(network, runtime, settings, from, this);
+    this.connection.idleness.uses.push(() => this.handles.size > 0);
     this.connection.events.on("disconnected", () => {
       for (const { lockLease, outlivesConnection } of this.handles)
         if (lockLease.isHeld && !outlivesConnection) lockLease.lose(closedWithConnection());

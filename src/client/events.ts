@@ -41,6 +41,10 @@ export class Emitter<Events extends object> {
     return () => set.delete(listener as (event: never) => void);
   }
 
+  hasListener(name: keyof Events): boolean {
+    return (this.#listeners.get(name)?.size ?? 0) > 0;
+  }
+
   /** True if there was a listener. */
   emit<Name extends keyof Events>(name: Name, event: Events[Name]): boolean {
     const set = this.#listeners.get(name);

@@ -2,6 +2,7 @@ import type { Runtime, Timer } from "../runtime/api.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
+import type { Idleness } from "./idleness.js";
 import type { ClientNetwork, ClientStream, StreamEvents } from "./transport-api.js";
 
 /** The session that is served on a link. */
@@ -124,6 +125,8 @@ export interface LivenessOptions {
   readonly silenceLimitMs: number;
   /** Bytes of files that are in progress on the link; absent: it carries none. */
   readonly bytesInFlight?: () => number;
+  /** Absent: the link is always watched closely. */
+  readonly idleness?: Idleness;
   /** Puts a ping on the link. */
   readonly ping: () => void;
   /** Called once, with how long nothing was heard. */
@@ -146,6 +149,16 @@ export class Liveness {
   #timer: Timer | null = null;
   #heardAtMs: number;
   #dueAtMs = 0;
+  #isPaused = false;
+  /** Nothing was heard since the latest ping. */
+  #isPinging = false;
+  /** Silence counts only from the end of a pause. */
+  readonly #wake = () => {
+    if (!this.#isPaused) return;
+    this.stop();
+    this.heard();
+    this.#arm();
+  };
 
   constructor(runtime: Runtime, options: LivenessOptions) {
     this.#runtime = runtime;
@@ -157,11 +170,23 @@ export class Liveness {
   /** Something arrived. */
   heard(): void {
     this.#heardAtMs = this.#runtime.clock.monotonicMs();
+    this.#isPinging = false;
   }
 
   stop(): void {
     this.#timer?.cancel();
     this.#timer = null;
+    this.#isPaused = false;
+    this.#options.idleness?.forget(this.#wake);
+  }
+
+  #pause(pauseMs: number): void {
+    this.#isPaused = true;
+    this.#timer = this.#runtime.scheduler.after(pauseMs, () => {
+      this.#wake();
+      this.#isPinging = true;
+      this.#options.ping();
+    });
   }
 
   #arm(): void {
@@ -182,6 +207,9 @@ export class Liveness {
       this.#options.onSilent(silentMs);
       return;
     }
+    const pauseMs = this.#options.idleness?.pauseMs(this.#wake) ?? 0;
+    if (pauseMs > 0 && !this.#isPinging) return this.#pause(pauseMs);
+    this.#isPinging ||= silentMs >= pingIntervalMs / 2;
     if (silentMs >= pingIntervalMs / 2) this.#options.ping();
     this.#arm();
   }

@@ -2,6 +2,7 @@ import type { Runtime, Timer } from "../runtime/api.js";
 import { HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { greet } from "./connector.js";
+import type { Idleness } from "./idleness.js";
 import { type FileLink, Liveness } from "./link.js";
 import type { ClientSettings } from "./options.js";
 import { Backoff, isFatal } from "./retry.js";
@@ -9,6 +10,7 @@ import type { ClientNetwork } from "./transport-api.js";
 
 /** What the channels of a session ask of the session. */
 export interface LinksOwner {
+  readonly idleness: Idleness;
   onMessage(message: v1.IFileResponse): void;
   /** Puts a ping on this channel. */
   ping(link: FileLink): void;
@@ -90,6 +92,7 @@ export class Links {
     link.liveness = new Liveness(this.#runtime, {
       pingIntervalMs,
       silenceLimitMs,
+      idleness: this.#owner.idleness,
       bytesInFlight: () => link.bytesInFlight,
       ping: () => this.#owner.ping(link),
       onSilent: (silentMs) =>

@@ -68,6 +68,7 @@ export class LockClaims {
         this.observers.linkLost();
       },
     });
+    engine.connection.idleness.uses.push(() => this.#claims.size > 0);
     this.observers = new LockObservers(this.#link, engine.runtime, engine.settings.deadlineMs);
   }
 
@@ -130,6 +131,7 @@ export class LockClaims {
     const claim = new Claim(name, holder, new LockLease(clock, name, timeoutMs));
     claim.lease.asking = 1;
     this.#claims.set(holder, claim);
+    this.#engine.connection.idleness.used(clock.monotonicMs());
     return claim;
   }
 

@@ -123,7 +123,9 @@ export class Session {
     name: Name,
     listener: (event: SessionEvents[Name]) => void,
   ): () => void {
-    return this.#engine.connection.events.on(name, listener);
+    const { idleness, events } = this.#engine.connection;
+    if (name === "nodeChange") idleness.used(this.#runtime.clock.monotonicMs());
+    return events.on(name, listener);
   }
 
   /** Waits for the lock of this name, first come, first served. "share:/path" names the first byte of that file instead. */

@@ -60,9 +60,16 @@ export class WitnessWatcher {
     this.#register();
   }
 
+  readonly #wake = () => this.#settled();
+
+  #isIdle(): boolean {
+    return this.#connection.idleness.pauseMs(this.#wake) > 0;
+  }
+
   #register(): void {
     this.#pause?.cancel();
     this.#pause = null;
+    if (this.#isIdle()) return;
     const owner = this.#connection.address;
     const others = this.#connection.endpoints.order().filter((address) => address !== owner);
     const address = others.find((other) => other !== this.#bad) ?? others[0];
@@ -105,6 +112,10 @@ export class WitnessWatcher {
     // After the move: it names the way, while a lost node alone only says where not to go.
     for (const change of notice.changes ?? [])
       this.#connection.nodeChanged(change.node ?? {}, change.available === true, change.reason ?? "");
+    if (!this.#isIdle()) return;
+    // Its connection goes too. When the session is used again, past changes are of no interest.
+    this.#drop(true);
+    this.#revision = 0;
   }
 
   #failed(silent: boolean): void {

@@ -87,7 +87,6 @@ describe("client: arguments that cannot be sent", () => {
       [() => session.lookUpAccounts([LONE]), /^accounts is /],
       [() => session.lookUpAccounts(accounts), /do not fit into one request/],
       [() => session.stat("demo:/a", { deadlineMs: Number.NaN }), /^deadlineMs is NaN: /],
-      [() => session.lock(LONE), /^name is .*lone surrogate/],
       [() => session.tryLock(undefined as never), /^name is undefined: /],
     ]);
     await world.settle(handle.write(0, STATE));

@@ -1,5 +1,11 @@
 import assert from "node:assert/strict";
-import { type ClientOptions, connectOver, HoldfastError, type Session } from "../../src/client/index.js";
+import {
+  type ClientNetwork,
+  type ClientOptions,
+  connectOver,
+  HoldfastError,
+  type Session,
+} from "../../src/client/index.js";
 import type { HolderCall } from "../../src/protocols/grpc/lock-holders.js";
 import { NEWEST_LEVEL } from "../../src/state/index.js";
 import { SimClock, SimProcess, Simulation } from "../../src/testing/sim/index.js";
@@ -18,6 +24,8 @@ interface CallOptions {
 export interface Program {
   readonly session: Session;
   readonly process: SimProcess;
+  /** In the network. */
+  readonly place: number;
   cutOff(isCut?: boolean): void;
 }
 
@@ -85,11 +93,15 @@ export class Stage {
     return new SimProcess(sim, new SimClock(sim, 1, 5_000), sim.seeds.stream(`program ${this.nextPlace++}`));
   }
 
-  async program(at: number, options: Partial<ClientOptions> = {}): Promise<Program> {
+  async program(
+    at: number,
+    options: Partial<ClientOptions> = {},
+    wrap = (network: ClientNetwork) => network,
+  ): Promise<Program> {
     const { streams, addresses, network, nodes } = this.world;
     const process = this.process();
     const place = this.nextPlace;
-    const session = await connectOver(streams.clientNetwork(place, process), process.runtime(), {
+    const session = await connectOver(wrap(streams.clientNetwork(place, process)), process.runtime(), {
       nodes: addresses.slice(at, at + 1),
       ...options,
     });
@@ -99,7 +111,7 @@ export class Stage {
         network.block(id, place, isCut);
       }
     };
-    return { session, process, cutOff };
+    return { session, process, place, cutOff };
   }
 
   ownerOf({ session }: Program): LeanNode {

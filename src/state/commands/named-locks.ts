@@ -192,7 +192,7 @@ export function recallLock(tx: Tx, command: Decoded<v1.IRecallLock>): v1.IComman
   const holders = [...(lock?.holders ?? [])].filter(({ r }) => r.token <= token);
   if (holders.length === 0)
     return fail(ErrorCode.NO_CHANGE, `that holder no longer has lock ${printable(name)}`);
-  if (lock?.queue.length === 0) return fail(ErrorCode.NO_CHANGE, `nobody waits for lock ${printable(name)}`);
+  if (lock?.queue.length === 0) return fail(ErrorCode.NO_CHANGE, `lock ${printable(name)} has no waiter`);
   const how = `${force ? "revoked" : "recalled"}${requestedBy && ` by ${requestedBy}`}${reason && `: ${reason}`}`;
   for (const claim of holders.sort((a, b) => a.r.number - b.r.number)) {
     if (force ? claim.r.revoked : claim.r.recalled) continue;
