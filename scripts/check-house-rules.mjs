@@ -202,7 +202,17 @@ for (const path of sources(join(root, "src"))) {
     problems.push(
       `${name}: ${call} can block the event loop; use an asynchronous call, or give the reason in MAY_BLOCK of scripts/check-house-rules.mjs`,
     );
-  if (MAY_TOUCH_WORLD.test(name)) continue;
+  if (!MAY_TOUCH_WORLD.test(name)) checkTimeAndChance(name, text);
+}
+
+/** A seed has to give the same run, so the simulated worlds and their oracle follow the product's rule. */
+const SIMULATED = ["cluster-world", "core-world", "log-oracle"].map((name) =>
+  join(root, "test", "simulation", name),
+);
+for (const directory of SIMULATED.filter((each) => existsSync(each)))
+  for (const path of sources(directory)) checkTimeAndChance(relative(root, path), readFileSync(path, "utf8"));
+
+function checkTimeAndChance(name, text) {
   text.split("\n").forEach((line, i) => {
     const code = line.replace(/\/\/.*$/, "").replace(/^\s*\*.*$/, "");
     const hit = WORLD.exec(code);

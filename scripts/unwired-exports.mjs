@@ -5,6 +5,8 @@ import { dirname, join } from "node:path";
 const PRODUCT = ["src", "bin", "scripts"];
 /** They wire only src/testing, which is there for them. */
 const TESTS = ["test", "bench"];
+/** The product calls the hook that this sets, and only tests set one. */
+const TEST_HOOK = [join("src", "filenode", "crash-points.ts"), "setCrashHook"];
 
 const COMMENTS = /^\s*\/\*[^]*?\*\/|(^|\s)\/\/.*/gm;
 const DECLARED =
@@ -64,6 +66,7 @@ export function unwiredExports(root) {
     for (const [from, there, here] of product.get(path)?.forwards ?? [])
       if (here === "*" || here === name || name === "*") wire(from, here === "*" ? name : there);
   };
+  wire(...TEST_HOOK);
   const manifest = join(root, "package.json");
   const entries = existsSync(manifest) ? JSON.parse(readFileSync(manifest, "utf8")).exports : {};
   for (const { types } of Object.values(entries)) if (types) wire(sourceOf(join(types)), "*");

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { CallsEnd } from "../../src/testing/checkers/index.js";
-import { EditBoard, type EditKind, EditRound } from "../../src/testing/cluster-world/edit-board.js";
+import { EditBoard, type EditKind, EditRound } from "../simulation/cluster-world/edit-board.js";
 import type { FileInput, FileOutput } from "../../src/testing/linearizability/index.js";
 import { Prng } from "../../src/testing/sim/prng.js";
 import { Violation } from "../../src/testing/sim/simulation.js";

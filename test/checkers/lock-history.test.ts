@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { LockHistory } from "../../src/testing/cluster-world/lock-history.js";
+import { LockHistory } from "../simulation/cluster-world/lock-history.js";
 import type { RangeLockInput } from "../../src/testing/linearizability/index.js";
 import { type Prng, SeedTree } from "../../src/testing/sim/prng.js";
 import { Violation } from "../../src/testing/sim/simulation.js";

@@ -7,7 +7,7 @@ import {
   withoutFairRefusals,
 } from "../../src/testing/linearizability/index.js";
 import { LockExclusion } from "../../src/testing/checkers/index.js";
-import { LogOracle } from "../../src/testing/log-oracle/index.js";
+import { LogOracle } from "../simulation/log-oracle/index.js";
 import { Violation } from "../../src/testing/sim/simulation.js";
 import { v1 } from "../../src/wire/index.js";
 import { sameBytes } from "../../src/wire/same-bytes.js";

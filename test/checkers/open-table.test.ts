@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { type OpenOperation, OpenHistory } from "../../src/testing/cluster-world/open-history.js";
+import { type OpenOperation, OpenHistory } from "../simulation/cluster-world/open-history.js";
 import {
   checkLinearizable,
   exclude,

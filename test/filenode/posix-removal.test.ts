@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { endUnfinished } from "../../src/filenode/effects/runs.js";
-import { LogOracle } from "../../src/testing/log-oracle/log-oracle.js";
-import { RemovalRule } from "../../src/testing/log-oracle/removal-rule.js";
+import { LogOracle } from "../simulation/log-oracle/log-oracle.js";
+import { RemovalRule } from "../simulation/log-oracle/removal-rule.js";
 import type { MemoryInode } from "../../src/testing/memory/memory-share.js";
 import { type MemoryFaults, MemoryVfs } from "../../src/testing/memory/memory-vfs.js";
 import { Prng } from "../../src/testing/sim/prng.js";

@@ -1,4 +1,4 @@
-import { DISK_MUTANTS, type DiskMutant } from "../../src/testing/core-world/mutants.js";
+import { DISK_MUTANTS, type DiskMutant } from "../simulation/core-world/mutants.js";
 import type { Bug, Bugs } from "./bug.js";
 import { COORDINATOR_BUGS } from "./bugs/coordinator.js";
 import { FENCE_BUGS } from "./bugs/fences.js";
@@ -14,14 +14,14 @@ import { SMB_BUGS } from "./bugs/smb.js";
 import { LEGACY_STATE_BUGS, STATE_BUGS } from "./bugs/state.js";
 import { ROCKSDB_BUGS, STORAGE_BUGS } from "./bugs/storage.js";
 
-/** Those of the simulated disk, which is for others too, have a switch: the patch turns it on. */
+/** Those of the simulated disk have a switch: the patch turns it on. */
 const DISK_BUGS: Bugs = Object.fromEntries(
   DISK_MUTANTS.map(({ name, rule, description }) => [
     name,
     {
       rule,
       breaks: description,
-      patches: [["testing/core-world/mutants.js", "[name, false]", `[name, name === "${name}"]`]],
+      patches: [["../test/simulation/core-world/mutants.js", "[name, false]", `[name, name === "${name}"]`]],
     },
   ]),
 );

@@ -1,6 +1,6 @@
 /**
- * In a built file below `dist/src`, this text becomes that one. The text has to be there exactly once, or the bug is not
- * planted and the tests say so. Where it has a space, any white space fits.
+ * In a built file, named by its path from `dist/src`, this text becomes that one. The text has to be there exactly once, or
+ * the bug is not planted and the tests say so. Where it has a space, any white space fits.
  */
 export type Patch = readonly [file: string, text: string, replacement: string];
 

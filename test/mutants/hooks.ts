@@ -8,7 +8,7 @@ import type { Patch } from "./bug.js";
  * and so does what it imports, as far as that leads to a patched file. Everything else is shared with the sound product.
  */
 const MARK = "?planted=";
-const PRODUCT = new URL("../../src/", import.meta.url).href;
+const urlOf = (file: string) => new URL(`../../src/${file}`, import.meta.url).href;
 
 /** The text with its patches, each of which has to fit in exactly one place. */
 export function patched(text: string, patches: readonly Patch[]): string {
@@ -38,7 +38,7 @@ function importedBy(url: string): readonly string[] {
 function leadsTo(name: string, url: string): boolean {
   let responses = known.get(name);
   if (responses === undefined) {
-    responses = new Map(bugNamed(name).patches.map(([file]) => [PRODUCT + file, true]));
+    responses = new Map(bugNamed(name).patches.map(([file]) => [urlOf(file), true]));
     known.set(name, responses);
   }
   let leads = responses.get(url);
@@ -71,7 +71,7 @@ export function resolve(specifier: string, context: { readonly parentURL?: strin
 export function load(url: string, context: object, next: Next<unknown>) {
   const { plain, name } = parse(url);
   if (name === null) return next(url, context);
-  const patches = bugNamed(name).patches.filter(([file]) => PRODUCT + file === plain);
+  const patches = bugNamed(name).patches.filter(([file]) => urlOf(file) === plain);
   const source = patched(readFileSync(fileURLToPath(plain), "utf8"), patches);
   // Without its map: the lines are not the same any more, and reading maps takes longer than all the rest.
   return { format: "module", shortCircuit: true, source: source.replace(/^\/\/# sourceMappingURL=.*/m, "") };

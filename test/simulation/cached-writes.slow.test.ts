@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { cachedAppends } from "../../src/testing/cluster-world/caching-scene.js";
-import { ClusterWorld } from "../../src/testing/cluster-world/cluster-world.js";
-import { soloScenes } from "../../src/testing/cluster-world/scenes.js";
+import { cachedAppends } from "./cluster-world/caching-scene.js";
+import { ClusterWorld } from "./cluster-world/cluster-world.js";
+import { soloScenes } from "./cluster-world/scenes.js";
 
 describe("simulation of clients that cache writes", () => {
   for (const seed of [1, 2])

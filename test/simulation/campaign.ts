@@ -1,4 +1,4 @@
-import type { RunReport } from "../../src/testing/run-report.js";
+import type { RunReport } from "./run-report.js";
 import { Tally } from "../../src/testing/sim/tally.js";
 import type { World } from "./worlds.js";
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { runCore } from "../../src/testing/core-world/index.js";
+import { runCore } from "./core-world/index.js";
 import { Campaign, printFailure } from "./campaign.js";
 import { coreWorld } from "./worlds.js";
 import { repeats, seedOr } from "../soak.js";

@@ -1,7 +1,7 @@
 /** Replayed and overtaken requests. Random clients send them at the decisive moment too seldom to find a planted bug. */
 import { setCrashHook } from "../../src/filenode/crash-points.js";
-import type { SceneClient } from "../../src/testing/cluster-world/scene-client.js";
-import type { Stage } from "../../src/testing/cluster-world/storage-scenes.js";
+import type { SceneClient } from "./cluster-world/scene-client.js";
+import type { Stage } from "./cluster-world/storage-scenes.js";
 import { Violation } from "../../src/testing/sim/simulation.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";

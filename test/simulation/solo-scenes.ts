@@ -1,8 +1,8 @@
-import { ClusterWorld } from "../../src/testing/cluster-world/cluster-world.js";
-import { lateMember } from "../../src/testing/cluster-world/late-member-scene.js";
-import { massReclaim } from "../../src/testing/cluster-world/reclaim-scene.js";
-import { soloScenes } from "../../src/testing/cluster-world/scenes.js";
-import type { Stage } from "../../src/testing/cluster-world/storage-scenes.js";
+import { ClusterWorld } from "./cluster-world/cluster-world.js";
+import { lateMember } from "./cluster-world/late-member-scene.js";
+import { massReclaim } from "./cluster-world/reclaim-scene.js";
+import { soloScenes } from "./cluster-world/scenes.js";
+import type { Stage } from "./cluster-world/storage-scenes.js";
 import { Violation } from "../../src/testing/sim/simulation.js";
 
 const SCENES = { lateMember, massReclaim };

@@ -1,4 +1,4 @@
-import { CORE_SITUATIONS, runCore } from "../../src/testing/core-world/index.js";
+import { CORE_SITUATIONS, runCore } from "./core-world/index.js";
 import {
   CLUSTER_SITUATION_SEEDS,
   CLUSTER_SITUATIONS,
@@ -10,10 +10,10 @@ import {
   ROCKSDB_SITUATIONS,
   runCluster,
   SCENE_SITUATIONS,
-} from "../../src/testing/cluster-world/index.js";
-import { directoryLeases } from "../../src/testing/cluster-world/directory-scene.js";
-import { contentsPut } from "../../src/testing/cluster-world/put-scene.js";
-import type { RunReport } from "../../src/testing/run-report.js";
+} from "./cluster-world/index.js";
+import { directoryLeases } from "./cluster-world/directory-scene.js";
+import { contentsPut } from "./cluster-world/put-scene.js";
+import type { RunReport } from "./run-report.js";
 import { LEAN_SITUATIONS, runLean } from "./lean/run.js";
 import { replayScenes } from "./replay-scenes.js";
 import { soloWorld } from "./solo-scenes.js";

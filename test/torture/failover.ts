@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { addressOf, type ClusterNode } from "../../src/testing/cluster-world/cluster-node.js";
+import { addressOf, type ClusterNode } from "../simulation/cluster-world/cluster-node.js";
 import { ANCHOR, type TortureWorld } from "./world.js";
 
 /** How clients lose their server. */

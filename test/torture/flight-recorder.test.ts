@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { Handle, Session } from "../../src/client/index.js";
-import type { ClusterNode } from "../../src/testing/cluster-world/cluster-node.js";
+import type { ClusterNode } from "../simulation/cluster-world/cluster-node.js";
 import type { v1 } from "../../src/wire/index.js";
 import { repeats, seedOr } from "../soak.js";
 import { TransferWorld } from "./transfer-world.js";

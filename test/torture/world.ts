@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { connectOver, type Session } from "../../src/client/index.js";
-import { addressOf, ClusterNode, type ClusterParts } from "../../src/testing/cluster-world/cluster-node.js";
-import { SimStreams } from "../../src/testing/cluster-world/stream-network.js";
+import { addressOf, ClusterNode, type ClusterParts } from "../simulation/cluster-world/cluster-node.js";
+import { SimStreams } from "../simulation/cluster-world/stream-network.js";
 import { MemoryShare } from "../../src/testing/memory/memory-share.js";
 import {
   CALM,

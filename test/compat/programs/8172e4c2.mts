@@ -1,14 +1,7 @@
 /** What programs of that release did with what it added: each line compiled and ran then. */
 import assert from "node:assert/strict";
 import { type Handle, processRuntime, type Session } from "holdfast/client";
-import {
-  FENCE_SITUATIONS,
-  JOURNAL_SITUATIONS,
-  MemoryShare,
-  MemoryVfs,
-  runCluster,
-  vfsConformance,
-} from "holdfast/testing";
+import { MemoryShare, MemoryVfs, vfsConformance } from "holdfast/testing";
 
 const DACL = 4;
 export async function copyAcl(session: Session, from: string, to: Handle): Promise<unknown[]> {
@@ -49,6 +42,3 @@ await vfs.setAttributes("own", { descriptor, archived: true });
 assert.deepEqual(await vfs.descriptor("own"), descriptor);
 assert.equal((await vfs.stat("own"))?.archived, true);
 for (const { run } of vfsConformance) await run(new MemoryVfs(new MemoryShare(), "n1"));
-
-assert.ok(FENCE_SITUATIONS.length > 0 && JOURNAL_SITUATIONS.length > 0);
-export const fencedOnJournal = (seed: number) => runCluster(seed, null, false, true, "journal");

@@ -1,7 +1,6 @@
 /** What programs of that release did with what it added: `inspect` is only compiled, the rest runs too. */
 import assert from "node:assert/strict";
 import { type Handle, processRuntime } from "holdfast/client";
-import { ROCKSDB_SITUATIONS } from "holdfast/testing";
 
 export async function inspect(directory: Handle): Promise<[unknown[], Uint8Array]> {
   const names = [];
@@ -17,5 +16,3 @@ const runtime: ReturnType<typeof processRuntime> = {
 const entry = { protocol: "own", user: "user:anna", address: "127.0.0.1", action: "delete", result: "ok" } as const;
 runtime.audit?.noteBelow?.(entry, ["a", "b"]);
 assert.deepEqual(below, ["a", "b"]);
-
-assert.ok(ROCKSDB_SITUATIONS.length > 0);

@@ -12,7 +12,7 @@ export const COORDINATOR_BUGS = {
     breaks: "a companion reports a process that is only stopped",
     patches: [
       [
-        "testing/cluster-world/cluster-node.js",
+        "../test/simulation/cluster-world/cluster-node.js",
         "this.process.pause(paused);",
         "this.process.pause(paused); if (paused && this.secret !== null) this.parts.companions?.report(this, this.secret);",
       ],

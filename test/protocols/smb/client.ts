@@ -1,7 +1,7 @@
 import { ServerConnection } from "../../../src/protocols/smb/connection.js";
 import type { SmbServer } from "../../../src/protocols/smb/model.js";
 import { frameOf, Framer } from "../../../src/protocols/smb/wire/frames.js";
-import type { SimListener, SimSocket } from "../../../src/testing/cluster-world/sim-socket.js";
+import type { SimListener, SimSocket } from "../../simulation/cluster-world/sim-socket.js";
 import { SmbTalker } from "../../../src/testing/smb/talker.js";
 
 export * from "../../../src/testing/smb/talker.js";

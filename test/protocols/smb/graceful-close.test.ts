@@ -3,7 +3,7 @@ import { afterResponse } from "../../../src/node/health-checks.js";
 import { ADDRESS_LEAVES_WITHIN_MS } from "../../../src/protocols/listen-pause.js";
 import { smbProtocol } from "../../../src/protocols/smb/server.js";
 import { STATUS_NOTIFY_ENUM_DIR } from "../../../src/protocols/smb/wire/status.js";
-import { SimListener } from "../../../src/testing/cluster-world/sim-socket.js";
+import { SimListener } from "../../simulation/cluster-world/sim-socket.js";
 import { quiet } from "../../filenode/world.js";
 import { overSocket, type SmbTalker } from "./client.js";
 import { list, notifyRequest, OPEN_DIRECTORY, send } from "./requests.js";

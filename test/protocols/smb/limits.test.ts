@@ -10,7 +10,7 @@ import {
   STATUS_INSUFFICIENT_RESOURCES,
   STATUS_MORE_PROCESSING_REQUIRED,
 } from "../../../src/protocols/smb/wire/status.js";
-import { SimListener } from "../../../src/testing/cluster-world/sim-socket.js";
+import { SimListener } from "../../simulation/cluster-world/sim-socket.js";
 import { firstMessage } from "../../../src/testing/smb/ntlm-client.js";
 import { limits } from "../../../src/wire/limits.js";
 import { quiet } from "../../filenode/world.js";

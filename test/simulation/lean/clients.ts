@@ -1,5 +1,5 @@
 import { connectOver, type Session } from "../../../src/client/index.js";
-import { SmbFile } from "../../../src/testing/cluster-world/smb-file.js";
+import { SmbFile } from "../cluster-world/smb-file.js";
 import { SimClock, SimProcess } from "../../../src/testing/sim/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
 import { DelegatedFile } from "./delegated-file.js";

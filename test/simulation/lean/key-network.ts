@@ -1,7 +1,7 @@
 import { subjectOf } from "../../../src/access/subject.js";
 import type { ClientNetwork, ClientStream, StreamEvents } from "../../../src/client/index.js";
 import type { Coordinator } from "../../../src/coordinator/index.js";
-import { addressOf } from "../../../src/testing/cluster-world/cluster-node.js";
+import { addressOf } from "../cluster-world/cluster-node.js";
 import type { SimProcess } from "../../../src/testing/sim/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";

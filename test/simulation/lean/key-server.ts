@@ -7,7 +7,7 @@ import {
   ResumeKeys,
 } from "../../../src/client/index.js";
 import { resolveOptions } from "../../../src/client/options.js";
-import { addressOf } from "../../../src/testing/cluster-world/cluster-node.js";
+import { addressOf } from "../cluster-world/cluster-node.js";
 import { SimClock, SimProcess, Violation } from "../../../src/testing/sim/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
 import { hasHolders } from "./holders.js";

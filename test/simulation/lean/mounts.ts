@@ -3,7 +3,7 @@ import { Remounts } from "../../../src/fence/remounts.js";
 import type { LeaseKeeper } from "../../../src/filenode/lease/lease-keeper.js";
 import type { CoordinatorRole } from "../../../src/node/wiring.js";
 import { every } from "../../../src/runtime/wait.js";
-import type { ClusterNode } from "../../../src/testing/cluster-world/cluster-node.js";
+import type { ClusterNode } from "../cluster-world/cluster-node.js";
 import { Violation } from "../../../src/testing/sim/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
 import type { Vfs } from "../../../src/vfs/api.js";

@@ -1,5 +1,5 @@
 import { type ClientNetwork, connectOver, type Session } from "../../../src/client/index.js";
-import { addressOf } from "../../../src/testing/cluster-world/cluster-node.js";
+import { addressOf } from "../cluster-world/cluster-node.js";
 import type { MemoryInode } from "../../../src/testing/memory/memory-share.js";
 import { type SimProcess, Violation } from "../../../src/testing/sim/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";

@@ -13,9 +13,9 @@ import {
 import { nfsProtocol } from "../../../src/protocols/nfs/server.js";
 import { smbProtocol } from "../../../src/protocols/smb/server.js";
 import type { Log } from "../../../src/runtime/api.js";
-import { addressOf, ClusterNode } from "../../../src/testing/cluster-world/cluster-node.js";
-import { SimListener } from "../../../src/testing/cluster-world/sim-socket.js";
-import { smbSettings } from "../../../src/testing/cluster-world/smb-listener.js";
+import { addressOf, ClusterNode } from "../cluster-world/cluster-node.js";
+import { SimListener } from "../cluster-world/sim-socket.js";
+import { smbSettings } from "../cluster-world/smb-listener.js";
 import { type SimProcess, type Simulation, Violation } from "../../../src/testing/sim/index.js";
 import type { JournalDisk } from "../../../src/testing/sim/journal-disk.js";
 import type { LeanWorld } from "./world.js";

@@ -1,4 +1,4 @@
-import type { ClusterNode } from "../../../src/testing/cluster-world/cluster-node.js";
+import type { ClusterNode } from "../cluster-world/cluster-node.js";
 import type { Simulation } from "../../../src/testing/sim/index.js";
 import { note } from "./node.js";
 

@@ -1,7 +1,7 @@
-import type { RunReport } from "../../../src/testing/run-report.js";
+import type { RunReport } from "../run-report.js";
 import { Simulation, Violation } from "../../../src/testing/sim/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
-import { failureOf } from "../../../src/testing/cluster-world/run-cluster.js";
+import { failureOf } from "../cluster-world/run-cluster.js";
 import { CALL_SITUATIONS } from "./calls.js";
 import { Clients } from "./clients.js";
 import { type Fault, FAULTS } from "./faults.js";

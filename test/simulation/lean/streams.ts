@@ -1,6 +1,6 @@
 import type { ClientNetwork, ClientStream, StreamEvents } from "../../../src/client/index.js";
-import type { Link } from "../../../src/testing/cluster-world/sim-socket.js";
-import { SimStreams } from "../../../src/testing/cluster-world/stream-network.js";
+import type { Link } from "../cluster-world/sim-socket.js";
+import { SimStreams } from "../cluster-world/stream-network.js";
 import type { SimNetwork, SimProcess, Simulation } from "../../../src/testing/sim/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
 import { ErrorCode } from "../../../src/wire/errors.js";

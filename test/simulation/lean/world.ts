@@ -1,11 +1,7 @@
 import type { ReplicaNode } from "../../../src/replica/replica.js";
-import { ClusterChecks } from "../../../src/testing/cluster-world/cluster-checks.js";
-import {
-  addressOf,
-  type ClusterNode,
-  type ClusterParts,
-} from "../../../src/testing/cluster-world/cluster-node.js";
-import { Companions } from "../../../src/testing/cluster-world/watchdogs.js";
+import { ClusterChecks } from "../cluster-world/cluster-checks.js";
+import { addressOf, type ClusterNode, type ClusterParts } from "../cluster-world/cluster-node.js";
+import { Companions } from "../cluster-world/watchdogs.js";
 import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
 import { SimNetwork, type Simulation, Violation } from "../../../src/testing/sim/index.js";
 import type { v1 } from "../../../src/wire/index.js";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { NEWEST_LEVEL } from "../../../src/state/index.js";
-import { allRules, LogOracle } from "../../../src/testing/log-oracle/index.js";
+import { allRules, LogOracle } from "../../simulation/log-oracle/index.js";
 import { v1 } from "../../../src/wire/index.js";
 import { type Client, guid, READ, type World, WRITE } from "../harness.js";
 import { BYTES, type ModelOpen, PosixModel, SMB } from "./posix-model.js";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { addressOf } from "../../../src/testing/cluster-world/cluster-node.js";
+import { addressOf } from "../../simulation/cluster-world/cluster-node.js";
 import { ErrorCode, v1 } from "../../../src/client/index.js";
 import { guid, RH, RWH, type TortureClient } from "../client.js";
 import type { Case } from "../run-cases.js";
