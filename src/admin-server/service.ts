@@ -122,9 +122,9 @@ export function adminHandlers(parts: AdminParts): UntypedServiceImplementation {
       return planFor(await transfers.plan(request), viewFor(call));
     }),
     Transfer: unary((request: v1.ITransferRequest) => transfers.begin(request)),
-    GetLock: unary(async (request: v1.IGetLockRequest) => {
+    GetLock: unary(async (request: v1.IGetLockRequest, call) => {
       await replica.readBarrier(deadline());
-      return getLock(replica.state, request);
+      return getLock(replica.state, request, viewFor(call));
     }),
     RecallLock: unary((recallLock: v1.IRecallLock) => {
       requireLocksByName(replica.state);

@@ -115,6 +115,8 @@ describe("groups of file servers with TLS and default settings", () => {
       for (const name of ["billing/other", ".cluster:/.locks/billing/other"]) {
         await assert.rejects(cron.lock(name), DENIED);
         await assert.rejects(node.rpc("Locks/Acquire", { name, holder: "h" }, "cron"), DENIED);
+        await assert.rejects(node.rpc("Admin/GetLock", { name }, "cron"), DENIED);
+        await assert.rejects(cron.observe(name)[Symbol.asyncIterator]().next(), DENIED);
       }
       await billing.lock("billing/other");
       for (const certificate of ["billing", "anna", "chief"])
