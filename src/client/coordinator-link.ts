@@ -251,7 +251,8 @@ export class CoordinatorLink {
       const error = HoldfastError.fromDetail(detail);
       if (error.code === ErrorCode.OUTCOME_UNKNOWN) call.uncertain = true;
       // A file server that was declared down stays so, whatever its next call: it has to come back with a higher incarnation.
-      const final = error.code === ErrorCode.LEASE_LOST;
+      // Nor does a command that was overtaken ever pass under its own sequence number.
+      const final = error.code === ErrorCode.LEASE_LOST || error.code === ErrorCode.SEQUENCE_MISORDERED;
       if ((reactionTo(error.code) === "again" && !final) || error.code === ErrorCode.STOPPING)
         return this.#later(call, error);
     }
