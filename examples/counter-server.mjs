@@ -25,6 +25,7 @@ const keys = connectKeys({
   group: "counters",
   address: `127.0.0.1:${port}`,
   leaseMs: 3_000,
+  watchdog: true,
   resolve: write,
   onLeaseLost: () => process.exit(75),
 });

@@ -29,12 +29,18 @@ export interface KeySender {
   isOpen(): boolean;
   /** A claim has brought a key that the server did not have. */
   onClaimed(key: v1.IResumeKeyRecord): void;
+  /** A claim that was sent then may give the key this time to live, or may have given it. */
+  onTimeToLive(key: string, ttlMs: number, sentMs: number): void;
+  onStored(key: OwnedKey, state: Uint8Array): void;
+  /** The key is no longer this server's, or a command on it has no known outcome. */
+  onDoubt(key: OwnedKey, error: HoldfastError): void;
   onLeaseLost(error: HoldfastError): void;
 }
 
 type Claim = v1.IClaimKey & { key: string };
 
 const FINISH_AGAIN_MS = 500;
+const NO_STATE = new Uint8Array(0);
 
 type Settle = (error: HoldfastError) => Promise<v1.ICommandResult | null>;
 
@@ -104,6 +110,9 @@ export class KeyCommands {
       throw new HoldfastError(ErrorCode.UNSUPPORTED_VERSION, "ttlMs needs cluster version 14", {
         next: "upgrade every node of the cluster",
       });
+    const sentMs = this.runtime.clock.monotonicMs();
+    const tell = () => claim.ttlMs && this.sender.onTimeToLive(claim.key, claim.ttlMs, sentMs);
+    tell();
     for (;;) {
       try {
         const command = (sequence: number) => ({ claimKey: { ...claim, ...this.sender.owner(), sequence } });
@@ -112,6 +121,8 @@ export class KeyCommands {
         return result;
       } catch (error) {
         if (!hasCode(error, ErrorCode.SEQUENCE_MISORDERED)) throw error;
+      } finally {
+        tell();
       }
     }
   }
@@ -132,7 +143,24 @@ export class KeyCommands {
       const isOwn = now?.epoch === epoch && now.version === expectVersion + 1 && sameBytes(now.state, state);
       return isOwn ? { key: now } : null;
     };
-    return (await this.#execute(key, command, atMs, settle)).key ?? {};
+    return (await this.#storing({ key, epoch }, state, this.#execute(key, command, atMs, settle))).key ?? {};
+  }
+
+  /** Tells the server what the key's state is after a command that replaces it. */
+  async #storing(
+    owned: OwnedKey,
+    state: Uint8Array | null,
+    command: Promise<v1.ICommandResult>,
+  ): Promise<v1.ICommandResult> {
+    try {
+      const result = await command;
+      if (state !== null) this.sender.onStored(owned, state ?? NO_STATE);
+      return result;
+    } catch (error) {
+      const isInDoubt = hasCode(error, ErrorCode.OUTCOME_UNKNOWN) || hasCode(error, ErrorCode.NO_CHANGE);
+      if (isFenced(error) || isInDoubt) this.sender.onDoubt(owned, error as HoldfastError);
+      throw error;
+    }
   }
 
   async release({ key, epoch }: OwnedKey, atMs: number): Promise<void> {
@@ -176,7 +204,8 @@ export class KeyCommands {
     };
     for (; ; await sleep(this.runtime.scheduler, FINISH_AGAIN_MS)) {
       try {
-        await this.#execute(key, command, this.runtime.clock.monotonicMs() + this.sender.deadlineMs);
+        const atMs = this.runtime.clock.monotonicMs() + this.sender.deadlineMs;
+        await this.#storing({ key, epoch }, state, this.#execute(key, command, atMs));
         return;
       } catch (error) {
         // The response to an outcome that is an error is that error.

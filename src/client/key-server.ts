@@ -23,7 +23,7 @@ export interface KeyServerOptions {
   readonly incarnation?: number;
   /** Its keys go only to servers of the same group. */
   readonly group?: string;
-  /** Where its clients reach it. Other servers get it with NOT_OWNER, as `error.extras.owner.grpcAddress`. */
+  /** Where its clients reach it, and as HOST:PORT the peers that forward to it. Other servers get it with NOT_OWNER, as `error.extras.owner.grpcAddress`. */
   readonly address?: string;
   /** How long it may be silent before its keys move, from 1,000 to 60,000. Choose more than its longest pause. */
   readonly leaseMs?: number;
@@ -32,14 +32,16 @@ export interface KeyServerOptions {
    * request to a database may still be on its way: have the database check the epoch.
    */
   readonly watchdog?: boolean;
+  /** The servers of a group that have this spread their keys evenly, by planned transfers. They can be asked for any key. */
+  readonly balance?: boolean;
   /** Required for `once`. */
   readonly resolve?: ResolveEffect;
   /** A key has come to this server, by a failover, a transfer or its own claim. It may be told twice. */
   readonly onGain?: (key: v1.IResumeKeyRecord) => void;
   /**
    * A transfer, a peer's claim or `leave()` asks for a key. It moves when this has resolved, so the server must do nothing under it
-   * from then on until it has claimed the key again. The library itself waits for `once`. Without this or `resolve`, only `--force`
-   * and `leave()` move a key.
+   * from then on until it has claimed the key again. The library itself waits for `once`, `own` and `route`. If a server uses none of
+   * these, only `--force` and `leave()` move a key.
    */
   readonly onRecall?: (key: { readonly key: string; readonly epoch: number }) => void | Promise<void>;
   /** The lease has expired by this server's clock. It must not touch shared storage until `leaseLeftMs()` is positive again. */
@@ -48,17 +50,43 @@ export interface KeyServerOptions {
   readonly onLeaseLost?: (error: HoldfastError) => void;
 }
 
+/** What the router and the balancer need of their server. */
+export interface GroupServer {
+  readonly name: string;
+  isOpen(): boolean;
+  query(query: v1.IStateQuery): Promise<v1.IStateAnswer>;
+  /** The label is in the server's record before its next claim. */
+  setLabel(name: string, value: string): void;
+  /** Below cluster version 14, a claim would take a key from its owner without asking. */
+  mayRecall(): boolean;
+  recall(key: v1.IResumeKeyRecord): Promise<unknown>;
+  /** The listener is called when a server has come or gone, or when events were lost. */
+  onServersChanged(listener: () => void): void;
+  onClosed(listener: () => void): void;
+}
+
+/** The label of the servers that take part in balancing. */
+export const BALANCE_LABEL = "balance";
+
+/** `HOST:PORT`, or `[IPV6]:PORT`. */
+export function parseAddress(address: string): { readonly host: string; readonly port: number } | null {
+  const [, bracketed, plain, port] = /^(?:\[([\da-f:.]+)\]|([\w.-]+)):(\d{1,5})$/i.exec(address) ?? [];
+  const host = bracketed ?? plain;
+  return host && Number(port) > 0 && Number(port) < 2 ** 16 ? { host, port: Number(port) } : null;
+}
+
 const CALLBACKS = ["resolve", "onGain", "onRecall", "onLeaseExpired", "onLeaseLost"] as const;
 
 /** What the server registers, but for its incarnation. Throws INVALID_ARGUMENT. */
 export function nodeRecordOf(options: KeyServerOptions): v1.INodeRecord {
-  const { server, incarnation, group, address, leaseMs, resolve, onRecall } = options;
+  const { server, incarnation, group, address, leaseMs, resolve, onRecall, balance = false } = options;
   checkText("server", server);
   if (server === "") throw invalid("server", server, "a name");
   checkText("group", group ?? "");
   checkText("address", address ?? "");
   if (incarnation !== undefined && !(Number.isSafeInteger(incarnation) && incarnation >= 0))
     throw invalid("incarnation", incarnation, "an integer that grows with each start");
+  if (typeof balance !== "boolean") throw invalid("balance", balance, "true or false");
   for (const name of CALLBACKS) if (options[name]) checkFunction(name, options[name]);
   const { serverLeaseMsMin: min, serverLeaseMsMax: max } = limits;
   if (leaseMs !== undefined && !(Number.isInteger(leaseMs) && leaseMs >= min && leaseMs <= max))
@@ -67,8 +95,8 @@ export function nodeRecordOf(options: KeyServerOptions): v1.INodeRecord {
     name: server,
     foreign: true,
     grpcAddress: address ?? "",
-    labels: group ? { group } : {},
+    labels: { ...(group && { group }), ...(balance && { [BALANCE_LABEL]: "true" }) },
     leaseMs: leaseMs ?? 0,
-    handsOverKeys: (resolve ?? onRecall) !== undefined,
+    handsOverKeys: balance || (resolve ?? onRecall) !== undefined,
   };
 }

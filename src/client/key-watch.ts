@@ -2,7 +2,7 @@ import type { Runtime, Timer } from "../runtime/api.js";
 import type { v1 } from "../wire/index.js";
 import type { ClientNetwork, ClientStream } from "./transport-api.js";
 
-const KINDS = ["key-moved", "key-recalled", "effect-needed"];
+const KINDS = ["key-moved", "key-recalled", "effect-needed", "key-removed", "node-down", "node-up"];
 /** How soon a watch that has ended is opened again. */
 const LOOK_MS = 100;
 
@@ -17,7 +17,7 @@ export interface KeyWatchOptions {
   onResync(revision: number): void;
 }
 
-/** The events about a file server's keys. They go on where they stopped when the server turns to another node. */
+/** The events about a file server's keys and its peers. They go on where they stopped when the server turns to another node. */
 export class KeyWatch {
   #open: { readonly address: string; readonly stream: ClientStream<never> } | null = null;
   #timer: Timer | null = null;

@@ -1,3 +1,5 @@
+import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Duplex } from "node:stream";
 import type { Runtime, Timer } from "../runtime/api.js";
 import { sleep, within } from "../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
@@ -9,12 +11,21 @@ import { CoordinatorLink, type LinkSettings } from "./coordinator-link.js";
 import { EndWatch } from "./end-watch.js";
 import { hasCode, KeyCommands, type OwnedKey } from "./key-commands.js";
 import { KeyLease } from "./key-lease.js";
-import { KeyQueues } from "./key-queues.js";
 import { KeyRecoveries } from "./key-recoveries.js";
 import { type KeyCall, type KeyRequest, KeyRequests } from "./key-requests.js";
-import { type KeyServerOptions, nodeRecordOf } from "./key-server.js";
+import {
+  type KeyOfRequest,
+  lazyListener,
+  type RequestHandler,
+  type RouteSettings,
+  type UpgradeHandler,
+} from "./key-route.js";
+import type { KeyRouter, Route } from "./key-router.js";
+import { type GroupServer, type KeyServerOptions, nodeRecordOf, parseAddress } from "./key-server.js";
+import type { KeyContext } from "./key-tenure.js";
 import { digestOf, responseOf, type StoredOutcome } from "./key-values.js";
 import { KeyWatch } from "./key-watch.js";
+import { KeyWork } from "./key-work.js";
 import type { ClientNetwork } from "./transport-api.js";
 
 /** From this cluster version on, commands are ordered, and any node forwards a heartbeat. */
@@ -26,6 +37,9 @@ const RETRY_MS = 1_000;
 const DEADLINE_GRACE_MS = 200;
 const TIMER_MS_MAX = 2 ** 31 - 1;
 const DURATION_MS_MAX = 2 ** 32 - 1;
+/** A shorter time to live could not be renewed while a function runs. */
+const OWNED_TTL_MS_MIN = 1_000;
+const GRACE_MS = 5_000;
 
 /** Time limit of one call. */
 export interface KeyCallOptions {
@@ -46,6 +60,9 @@ export interface OnceOptions extends KeyCallOptions, KeyLifetime {
   readonly fingerprint?: string | Uint8Array;
 }
 
+/** Options of `route`. `deadlineMs` is how long a request waits for its key's owner. */
+export interface RouteOptions extends KeyCallOptions, KeyLifetime, RouteSettings {}
+
 /**
  * Resume keys: opaque state of a file server that is not ours, kept by the cluster under a key that the server chooses, with an
  * owner and a fencing epoch. No call takes effect twice, or after a later one on the same key. All calls share one stream.
@@ -58,11 +75,16 @@ export class ResumeKeys {
   readonly #onEnd: () => void;
   readonly #link: CoordinatorLink;
   readonly #commands: KeyCommands;
-  /** Requests, recoveries and hand-overs of one key run one at a time. */
-  readonly #tasks = new KeyQueues();
-  readonly #running = new Set<Promise<unknown>>();
-  readonly #recalled = new Set<string>();
+  readonly #work: KeyWork;
+  readonly #onServersChanged: (() => void)[] = [];
+  readonly #onClosed: (() => void)[] = [];
   readonly #recoveries: KeyRecoveries;
+  /** What the server registers, and what of it the cluster has. `own` and `route` add to it. */
+  #record: v1.INodeRecord;
+  #announced: { readonly record: v1.INodeRecord; readonly done: Promise<void> } | null = null;
+  #router: Promise<KeyRouter> | null = null;
+  /** Events after this revision concern this incarnation. */
+  #sinceRevision = 0;
   #requests: KeyRequests | null = null;
   #left: Promise<void> | null = null;
   #owner: { node: string; nodeIncarnation: number };
@@ -80,7 +102,7 @@ export class ResumeKeys {
     server: KeyServerOptions,
     onEnd: () => void = () => {},
   ) {
-    nodeRecordOf(server);
+    this.#record = nodeRecordOf(server);
     this.#network = network;
     this.#runtime = runtime;
     this.#settings = settings;
@@ -96,10 +118,22 @@ export class ResumeKeys {
       owner: () => this.#owner,
       isOpen: () => this.#state === "open",
       onClaimed: (key) => this.#gained(key),
+      onTimeToLive: (key, ttlMs, sentMs) => this.#work.limit(key, ttlMs, sentMs),
+      onStored: (key, state) => this.#work.stored(key, state),
+      onDoubt: (key, error) => this.#work.lose(key, error),
       onLeaseLost: (error) => this.#lease?.lose(error),
     });
+    this.#work = new KeyWork(this.#commands, runtime, {
+      leaseLeftMs: () => this.leaseLeftMs(),
+      ready: async (atMs) => {
+        await this.#leased(atMs);
+        await this.#announce(atMs);
+      },
+      store: ({ key, epoch }, state) => this.store(key, epoch, state),
+      handOver: (key) => this.#handOver(key),
+    });
     this.#recoveries = new KeyRecoveries(runtime.scheduler, (key) =>
-      this.#inTurn(key, async () => this.#requests?.recover(key, this.#deadline())),
+      this.#work.inTurn(key, async () => this.#requests?.recover(key, this.#deadline())),
     );
   }
 
@@ -152,7 +186,7 @@ export class ResumeKeys {
       isSingle: !isNumbered,
       hasIntent: false,
     };
-    const running = this.#inTurn(key, () => this.#run(call));
+    const running = this.#work.inTurn(key, () => this.#run(call));
     const outcome = await within(
       this.#runtime.scheduler,
       Math.min(deadlineMs + DEADLINE_GRACE_MS, TIMER_MS_MAX),
@@ -177,6 +211,137 @@ export class ResumeKeys {
   }
 
   /**
+   * Runs a function while this server owns the key, which it claims if that is new or orphaned. Several may run under one key. A
+   * hand-over aborts their signals, and waits for them. NOT_OWNER has the address of the server that has the key.
+   */
+  async own<Result>(
+    key: string,
+    work: (key: KeyContext) => Result | Promise<Result>,
+    options: KeyCallOptions & KeyLifetime = {},
+  ): Promise<Result> {
+    checkText("key", key);
+    checkFunction("work", work);
+    this.#handsOverKeys();
+    const run = await this.#work.enter(key, ownedLifetimeOf(options), this.#deadline(options));
+    try {
+      return await work(run);
+    } finally {
+      run.exit();
+    }
+  }
+
+  /**
+   * A listener for `node:http` that runs each request at the owner of its key, as `own` does, until the handler has ended and the
+   * response is over. Every server of the group needs the same listener at its `address`.
+   */
+  route<Name extends string | undefined>(
+    keyOf: (request: IncomingMessage) => Name,
+    handler: RequestHandler<KeyOfRequest<Name>>,
+    options: RouteOptions = {},
+  ): (request: IncomingMessage, response: ServerResponse) => void {
+    const route = this.#routeOf(keyOf, handler, options);
+    return lazyListener(
+      this.#loadRouter().then((router) => router.requests(route, handler as RequestHandler<unknown>)),
+    );
+  }
+
+  /** The same for the event `upgrade`, as of a WebSocket. The key is held until the socket has closed. */
+  routeUpgrade<Name extends string | undefined>(
+    keyOf: (request: IncomingMessage) => Name,
+    handler: UpgradeHandler<KeyOfRequest<Name>>,
+    options: RouteOptions = {},
+  ): (request: IncomingMessage, socket: Duplex, head: Buffer) => void {
+    const route = this.#routeOf(keyOf, handler, options);
+    const listener = lazyListener<[IncomingMessage, Duplex, Buffer]>(
+      this.#loadRouter().then((router) => router.upgrades(route, handler as UpgradeHandler<unknown>)),
+    );
+    // Node has taken its own listener off the socket, so a reset would end the process.
+    return (request, socket, head) =>
+      listener(
+        request,
+        socket.on("error", () => {}),
+        head,
+      );
+  }
+
+  #routeOf(keyOf: Route["keyOf"], handler: unknown, options: RouteOptions): Route {
+    const { deadlineMs = this.#settings.deadlineMs, graceMs = GRACE_MS, onError = warn } = options;
+    for (const [name, value] of Object.entries({ keyOf, handler, onError })) checkFunction(name, value);
+    for (const [name, ms] of Object.entries({ deadlineMs, graceMs }))
+      if (!(typeof ms === "number" && ms >= 0)) throw invalid(name, ms, "a number of milliseconds");
+    const { address } = this.#server;
+    if (parseAddress(address ?? "") === null)
+      throw invalid(
+        "address",
+        address,
+        "route() needs this option of connectKeys, as HOST:PORT at which the peers reach this server",
+      );
+    const limited = (ms: number) => Math.min(ms, TIMER_MS_MAX);
+    return {
+      keyOf,
+      onError,
+      deadlineMs: limited(deadlineMs),
+      graceMs: limited(graceMs),
+      ...ownedLifetimeOf(options),
+    };
+  }
+
+  #loadRouter(): Promise<KeyRouter> {
+    this.#handsOverKeys();
+    this.#router ??= import("./key-router.js").then(
+      ({ KeyRouter }) => new KeyRouter(this.#asGroupServer(), this.#work, this.#runtime),
+    );
+    return this.#router;
+  }
+
+  #asGroupServer(): GroupServer {
+    const isOpen = () => this.#state === "open";
+    return {
+      name: this.#server.server,
+      isOpen: () => this.#state !== "closed",
+      query: (query) => this.#commands.query(query, this.#deadline()),
+      setLabel: (name, value) => this.#amend({ labels: { ...this.#record.labels, [name]: value } }),
+      mayRecall: () => isOpen() && this.#commands.hasLifetimes && this.leaseLeftMs() > 0,
+      recall: ({ key, epoch }) =>
+        this.#commands.claim({ key: key ?? "", expectEpoch: epoch ?? 0 }, this.#deadline()),
+      onServersChanged: (listener) => this.#onServersChanged.push(listener),
+      onClosed: (listener) => (this.#state === "closed" ? listener() : void this.#onClosed.push(listener)),
+    };
+  }
+
+  #handsOverKeys(): void {
+    if (!this.#record.handsOverKeys) this.#amend({ handsOverKeys: true });
+  }
+
+  /** If the cluster cannot be told now, the next claim tries again. */
+  #amend(change: v1.INodeRecord): void {
+    this.#record = { ...this.#record, ...change };
+    const atMs = this.#deadline();
+    this.#registered?.then(() => this.#announce(atMs)).catch(() => undefined);
+  }
+
+  /** Registers again if the record has changed. These calls take turns, so that an earlier record does not replace a later one. */
+  #announce(atMs: number): Promise<void> {
+    const record = this.#record;
+    if (this.#announced?.record === record) return this.#announced.done;
+    this.#startWatch();
+    const send = async () => {
+      const node = { ...record, incarnation: this.#owner.nodeIncarnation };
+      // With the earliest revision, this cannot bring back a server that the cluster has forgotten.
+      const command = { registerNode: { node, afterPredecessor: true, seenRevision: 1 } };
+      const { response } = await this.#link.call({ command }, atMs - this.#runtime.clock.monotonicMs());
+      const detail = response.error ?? response.result?.error;
+      if (detail) throw HoldfastError.fromDetail(detail);
+    };
+    const done = (this.#announced?.done ?? Promise.resolve()).then(send, send).catch((error: unknown) => {
+      if (this.#announced?.done === done) this.#announced = null;
+      throw error;
+    });
+    this.#announced = { record, done };
+    return done;
+  }
+
+  /**
    * Takes a key: a new one, or an orphaned one of this group. With `expectEpoch` it recalls the key from its living owner, and
    * waits until that has handed it over. It waits for the server's lease.
    */
@@ -189,7 +354,7 @@ export class ResumeKeys {
     checkBytes("state", state);
     const atMs = this.#deadline(options);
     const claim = { key, state, ...lifetimeOf(options), expectEpoch: options.expectEpoch ?? 0 };
-    return this.#beforeLeaving(async () => {
+    return this.#work.beforeLeaving(async () => {
       await this.#leased(atMs);
       return this.#commands.claim(claim, atMs);
     });
@@ -212,7 +377,15 @@ export class ResumeKeys {
   async release(key: string, epoch: number, options: KeyCallOptions = {}): Promise<void> {
     checkText("key", key);
     this.#requests?.forget(key);
-    return this.#commands.release({ key, epoch }, this.#deadline(options));
+    const atMs = this.#deadline(options);
+    const lose = () =>
+      this.#work.lose(
+        { key, epoch },
+        new HoldfastError(ErrorCode.UNKNOWN_KEY, `resume key "${key}" is released`),
+      );
+    // A claim that is in flight may begin another tenure meanwhile.
+    lose();
+    return this.#commands.release({ key, epoch }, atMs).finally(lose);
   }
 
   /** The record of a key as of now; null if there is none. */
@@ -249,6 +422,7 @@ export class ResumeKeys {
       options.deadlineMs === undefined && this.#server.incarnation === undefined && this.#lease === null;
     const former = waits ? await this.#ownRecord() : undefined;
     await this.#leased(this.#deadline(options) + (former?.leaseMs ?? 0));
+    await this.#announce(this.#deadline(options));
   }
 
   async #ownRecord(): Promise<v1.INodeRecord | undefined> {
@@ -262,7 +436,7 @@ export class ResumeKeys {
   }
 
   /**
-   * Stops gracefully: the calls of `once` end, `onRecall` is called for each key, and the keys go to the server's peers without
+   * Stops gracefully: the functions of `own` are aborted and end, as do the calls of `once`. Then `onRecall` is called for each key, and the keys go to the server's peers without
    * waiting for its lease. If an `onRecall` fails, so does this, and the keys move when the lease has expired.
    */
   leave(options: KeyCallOptions = {}): Promise<void> {
@@ -273,7 +447,7 @@ export class ResumeKeys {
   async #leave(options: KeyCallOptions): Promise<void> {
     checkedDeadline(options.deadlineMs ?? 0);
     this.#state = "leaving";
-    await Promise.allSettled(this.#running);
+    await this.#work.leave();
     try {
       if (this.#lease === null) return;
       await this.#recallAll(options);
@@ -299,6 +473,8 @@ export class ResumeKeys {
   /** Stops at once. The keys move when the lease has expired. */
   close(): void {
     this.#state = "closed";
+    this.#work.close();
+    for (const listener of this.#onClosed.splice(0)) listener();
     this.#membersTimer?.cancel();
     this.#recoveries.close();
     this.#watch?.close();
@@ -317,19 +493,6 @@ export class ResumeKeys {
     return floor + 1 + this.#runtime.random.below(1_000);
   }
 
-  #inTurn<T>(key: string, task: () => Promise<T>): Promise<T> {
-    return this.#beforeLeaving(() => this.#tasks.run(key, task));
-  }
-
-  /** Starts a task for which `leave()` waits. */
-  #beforeLeaving<T>(task: () => Promise<T>): Promise<T> {
-    if (this.#state !== "open")
-      return Promise.reject(new HoldfastError(ErrorCode.STOPPING, "the server is stopping"));
-    const running = task().finally(() => this.#running.delete(running));
-    this.#running.add(running);
-    return running;
-  }
-
   async #leased(atMs: number): Promise<KeyLease> {
     this.#registered ??= this.#register(atMs).catch((error: unknown) => {
       this.#registered = null;
@@ -343,9 +506,11 @@ export class ResumeKeys {
   async #register(atMs: number): Promise<KeyLease> {
     // Once registered, the server has one lease time to send its first heartbeat.
     const cluster = await this.#commands.query({ cluster: {} }, atMs);
-    const { node, revision } = await this.#registerNode(cluster.revision ?? 0, atMs);
+    const record = this.#record;
+    const { node, revision } = await this.#registerNode(record, cluster.revision ?? 0, atMs);
+    this.#announced = { record, done: Promise.resolve() };
     if (this.#state === "closed") throw new HoldfastError(ErrorCode.CANCELLED, "the connection was closed");
-    const { server, onGain, onRecall, resolve, onLeaseExpired, onLeaseLost } = this.#server;
+    const { server, onGain, resolve, onLeaseExpired, onLeaseLost } = this.#server;
     if (this.#server.watchdog) this.#endWatch = new EndWatch(this.#network, this.#runtime.random, server);
     const lease = new KeyLease(this.#network, this.#runtime, {
       server,
@@ -356,41 +521,59 @@ export class ResumeKeys {
       dialTimeoutMs: this.#settings.attemptTimeoutMs,
       preferred: () => this.#link.address(),
       onCutOff: (address) => this.#link.leave(address),
-      onExpired: () => this.#tell(() => onLeaseExpired?.()),
+      onExpired: () => {
+        this.#work.loseAll(new HoldfastError(ErrorCode.LEASE_LOST, "the node lease has expired"));
+        this.#tell(() => onLeaseExpired?.());
+      },
       onLost: (error) => {
         this.#recoveries.close();
+        this.#work.loseAll(error);
         this.#tell(() => onLeaseLost?.(error));
       },
     });
     this.#lease = lease;
     if (resolve) this.#requests = new KeyRequests(this.#commands, lease, resolve);
     this.#takeMembers(cluster);
-    if (onGain ?? onRecall ?? resolve)
-      this.#watch = new KeyWatch(this.#network, this.#runtime, {
-        server,
-        // The registration itself may have brought keys.
-        revision: (node?.leaseEpoch || revision || 1) - 1,
-        address: () => this.#link.address(),
-        onEvent: (event) => this.#onEvent(event),
-        onResync: (since) => void this.#resync(since),
-      });
+    // The registration itself may have brought keys.
+    this.#sinceRevision = (node?.leaseEpoch || revision || 1) - 1;
+    if (onGain ?? record.handsOverKeys) this.#startWatch();
+    if (this.#server.balance)
+      void import("./key-balancer.js").then(({ KeyBalancer }) =>
+        new KeyBalancer(this.#asGroupServer(), this.#runtime).start(),
+      );
     return lease;
   }
 
-  async #registerNode(seenRevision: number, atMs: number): Promise<v1.ICommandResult> {
+  #startWatch(): void {
+    if (this.#state === "closed") return;
+    this.#watch ??= new KeyWatch(this.#network, this.#runtime, {
+      server: this.#server.server,
+      revision: this.#sinceRevision,
+      address: () => this.#link.address(),
+      onEvent: (event) => this.#onEvent(event),
+      onResync: (since) => void this.#resync(since),
+    });
+  }
+
+  async #registerNode(
+    record: v1.INodeRecord,
+    seenRevision: number,
+    atMs: number,
+  ): Promise<v1.ICommandResult> {
     const afterPredecessor = this.#server.incarnation === undefined;
-    const node = { ...nodeRecordOf(this.#server), incarnation: this.#owner.nodeIncarnation };
+    const node = { ...record, incarnation: this.#owner.nodeIncarnation };
     const command = { registerNode: { node, afterPredecessor, seenRevision } };
     const { response } = await this.#link.call({ command }, atMs - this.#runtime.clock.monotonicMs());
     const detail = response.error ?? response.result?.error;
     if (!detail || detail.code === ErrorCode.NO_CHANGE) return response.result ?? {};
     // The cluster has forgotten some server meanwhile, and has to know that this is no late copy.
-    if (detail.code === ErrorCode.STALE_EPOCH && detail.epoch) return this.#registerNode(detail.epoch, atMs);
+    if (detail.code === ErrorCode.STALE_EPOCH && detail.epoch)
+      return this.#registerNode(record, detail.epoch, atMs);
     if (!afterPredecessor || detail.code !== ErrorCode.PRECONDITION_FAILED || !detail.epoch)
       throw HoldfastError.fromDetail(detail);
     // The clock of an earlier process was ahead of this one's.
     this.#owner = { ...this.#owner, nodeIncarnation: this.#incarnationAfter(detail.epoch) };
-    return this.#registerNode(seenRevision, atMs);
+    return this.#registerNode(record, seenRevision, atMs);
   }
 
   #takeMembers({ members, cluster }: v1.IStateAnswer): void {
@@ -435,31 +618,33 @@ export class ResumeKeys {
     if (onGain !== undefined && this.#state === "open") this.#tell(() => onGain(key));
   }
 
-  #onEvent({ kind, key, effect }: v1.IEvent): void {
+  #onEvent({ kind, key, effect, nodeRecord }: v1.IEvent): void {
+    if (nodeRecord?.foreign) for (const listener of this.#onServersChanged) listener();
     if (effect?.key && this.#commands.isMine(effect)) this.#recoveries.now(effect.key);
     if (!key || !this.#commands.isMine(key)) return;
+    const owned = { key: key.key ?? "", epoch: key.epoch ?? 0 };
     if (kind === "key-moved") this.#gained(key);
-    else void this.#handOver({ key: key.key ?? "", epoch: key.epoch ?? 0 });
+    else if (kind === "key-recalled") void this.#work.recall(owned);
+    else
+      this.#work.lose(
+        owned,
+        new HoldfastError(ErrorCode.UNKNOWN_KEY, `an operator has removed resume key "${owned.key}"`),
+      );
   }
 
-  /** If `onRecall` or the hand-over fails, the leader recalls the key again, and in the end the transfer fails. */
   async #handOver(owned: OwnedKey): Promise<void> {
-    if (this.#recalled.has(owned.key)) return;
-    this.#recalled.add(owned.key);
-    const handOver = async () => {
-      await this.#server.onRecall?.(owned);
-      await this.#commands.handOver(owned, this.#deadline()).catch(async () => {
-        const kept = await this.get(owned.key);
-        if (kept && this.#commands.isMine(kept)) this.#gained(kept);
-      });
-    };
-    await this.#inTurn(owned.key, handOver).catch(() => undefined);
-    this.#recalled.delete(owned.key);
+    await this.#server.onRecall?.(owned);
+    await this.#commands.handOver(owned, this.#deadline()).catch(async () => {
+      const kept = await this.get(owned.key);
+      if (kept && this.#commands.isMine(kept)) this.#gained(kept);
+    });
   }
 
   /** Finds in the state what the lost events would have told. A recall needs no such help, since it is repeated. */
   async #resync(since: number): Promise<void> {
     const { server: node, onGain } = this.#server;
+    this.#work.forgetIdle();
+    for (const listener of this.#onServersChanged) listener();
     const read = async (query: v1.IStateQuery): Promise<v1.IStateAnswer> => {
       for (; this.#state === "open"; await sleep(this.#runtime.scheduler, RETRY_MS)) {
         const response = await this.#commands.query(query, this.#deadline()).catch(() => null);
@@ -476,6 +661,18 @@ export class ResumeKeys {
       after = page.nextKey || null;
     }
   }
+}
+
+function warn(error: unknown): void {
+  process.emitWarning(error instanceof Error ? (error.stack ?? error.message) : String(error), {
+    code: "HOLDFAST_ROUTE",
+  });
+}
+
+function ownedLifetimeOf(options: KeyLifetime): Required<KeyLifetime> {
+  const lifetime = lifetimeOf(options);
+  if (lifetime.ttlMs === 0 || lifetime.ttlMs >= OWNED_TTL_MS_MIN) return lifetime;
+  throw invalid("ttlMs", options.ttlMs, `at least ${OWNED_TTL_MS_MIN}`);
 }
 
 /** Throws INVALID_ARGUMENT: the wire would silently cut a duration that does not fit. */

@@ -25,6 +25,13 @@ export function keyGroupProblem(state: StateView, { key, keyGroup }: v1.IStateQu
   return errorDetail(ErrorCode.PERMISSION_DENIED, `resume key "${key}" is of another group`);
 }
 
+export function keyCounts(state: StateView): v1.IKeyCount[] {
+  return [...state.nodes()]
+    .filter(({ foreign }) => foreign)
+    .map(({ name }) => ({ node: name, keys: state.loadOf(name).keys }))
+    .filter(({ keys }) => keys > 0);
+}
+
 /** The names of the keys with an effect that its owner could not settle. */
 export function unresolvedKeys(state: StateView): Set<string> {
   const keys = new Set<string>();

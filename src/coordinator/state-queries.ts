@@ -4,7 +4,7 @@ import { v1 } from "../wire/index.js";
 import { hex } from "../wire/format.js";
 import { isBelow, parentOf, streamsDirectory } from "../wire/paths.js";
 import { sameBytes } from "../wire/same-bytes.js";
-import { keyGroupProblem } from "./key-checks.js";
+import { keyCounts, keyGroupProblem } from "./key-checks.js";
 
 /**
  * Answers a query from the local state, which is as fresh as `revision` says. The response belongs to the asker: nothing in
@@ -42,7 +42,13 @@ function liveResponse(query: v1.IStateQuery, state: StateView, revision: number)
     return error === null ? keyResponse(state, query.key, revision) : { revision, error };
   }
   if (query.file) return fileResponse(state, query.file, revision);
-  if (query.nodes) return { revision, nodes: [...state.nodes()], members: [...state.members()] };
+  if (query.nodes)
+    return {
+      revision,
+      nodes: [...state.nodes()],
+      members: [...state.members()],
+      keyCounts: keyCounts(state),
+    };
   if (query.owned) return ownedResponse(state, query.owned, revision);
   if (query.slot) return slotResponse(state, query.slot, revision);
   if (query.effects) {

@@ -87,6 +87,8 @@ export const EventKind = {
   /** A transfer or a peer's claim asks for a resume key: [owner], who finishes what it does under the key and hands it over. */
   keyRecalled: "key-recalled",
   keyReleased: "key-released",
+  /** An operator has deleted a resume key. Its owner ends what it does under the key. */
+  keyRemoved: "key-removed",
   keyExpired: "key-expired",
   /** An operator has given up an unfinished effect of a resume key. */
   keyIntentDropped: "key-intent-dropped",

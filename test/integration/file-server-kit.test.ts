@@ -84,6 +84,35 @@ const WITH_LIBRARY: Example = {
   args: (name, _incarnation, port, directory, endpoints) => [name, String(port), directory, endpoints],
 };
 
+/** The counter on `own`: the key's state has the latest request with its value, and a write of that value may be repeated. */
+const TO_OWN: readonly Edit[] = [
+  ["  resolve: write,\n", ""],
+  [
+    'return keys.once(`counters/${client}`, Number(query.get("request")), { intent, effect: write });',
+    `return keys.own(\`counters/\${client}\`, (key) => {
+      const count = async () => {
+        const request = Number(query.get("request"));
+        const last = key.state.length > 0 ? JSON.parse(Buffer.from(key.state)) : { request: 0, value: 0 };
+        key.checkLease();
+        if (request === last.request) return last;
+        globalThis.answers ??= true;
+        /* announced */
+        const { value } = await write({ file, value: last.value + 1 }, key);
+        /* performed */
+        await key.store(Buffer.from(JSON.stringify({ request, value })));
+        return { value };
+      };
+      return (globalThis.turn = Promise.resolve(globalThis.turn).then(count, count));
+    });`,
+  ],
+];
+
+const ON_OWN: Example = {
+  ...WITH_LIBRARY,
+  source: TO_OWN.reduce((text, edit) => edited(text, ...edit), WITH_LIBRARY.source),
+  stops: { announced: [["/* announced */", STOP]], performed: [["/* performed */", STOP]] },
+};
+
 /** The example with one thing wrong each, and the case that must notice. */
 const BROKEN: readonly { what: string; from: string; to: string; noticedBy: RegExp }[] = [
   {
@@ -265,6 +294,7 @@ describe("the kit for file servers that are not ours", function () {
   for (const [uses, example] of [
     ["the .proto files", WITH_PROTOS],
     ["the library", WITH_LIBRARY],
+    ["own", ON_OWN],
   ] as const)
     describe(`finds nothing wrong with the example that uses ${uses}`, () => {
       for (const { name } of fileServerConformance)

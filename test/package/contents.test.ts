@@ -67,6 +67,23 @@ describe("what is packed", function () {
     }
   });
 
+  it("has a client that loads the router and the balancer only when they are used", () => {
+    const loaded = new Set(["dist/src/bundle/client.js"]);
+    for (const path of loaded)
+      for (const next of namedIn(path, /^import .*"(\.\/[^"]+)";$/gm)) loaded.add(next);
+    const chunks = packed.filter((path) => path.startsWith("dist/src/bundle/"));
+    const lazy = chunks.filter((path) =>
+      /\bKey(Router|Balancer|Peers) = class\b|^class Key(Router|Balancer|Peers)\b/m.test(
+        readFileSync(join(root, path), "utf8"),
+      ),
+    );
+    assert.ok(lazy.length > 0);
+    assert.deepEqual(
+      lazy.filter((path) => loaded.has(path)),
+      [],
+    );
+  });
+
   it("has no source maps, since it has no sources", () => {
     assert.deepEqual(
       packed.filter((path) => path.endsWith(".map")),

@@ -220,3 +220,27 @@ describe("a file server that has ended", () => {
     assert.deepEqual(names(world), all.slice(3));
   });
 });
+
+describe("what a server on own needs of the state", () => {
+  it("starts a key's time to live again at a claim that renews it, and at no other", () => {
+    const world = servers();
+    world.ok(claim("s1", { ttlMs: 1_000 }));
+    const endMs = keyOf(world)?.expiresMs ?? 0;
+    world.pass(400);
+    world.ok(claim("s1", { ttlMs: 1_000 }));
+    assert.equal(keyOf(world)?.expiresMs, endMs);
+    assertCode(world.run(claim("s2", { renews: true })), ErrorCode.NOT_OWNER);
+    assert.equal(keyOf(world)?.expiresMs, endMs);
+    world.ok(claim("s1", { renews: true }));
+    assert.deepEqual([keyOf(world)?.expiresMs, keyOf(world)?.ttlMs], [endMs + 400, 1_000]);
+  });
+
+  it("lets a running server say that it hands keys over, which a late registration does not undo", () => {
+    for (const level of [13, NEWEST_LEVEL]) {
+      const world = new World({ nodes: [], level });
+      for (const handsOverKeys of [false, true, false])
+        world.register("s1", 1, { foreign: true, handsOverKeys });
+      assert.equal(world.machine.node("s1")?.handsOverKeys, level === NEWEST_LEVEL);
+    }
+  });
+});

@@ -65,7 +65,7 @@ export function removeKeys(tx: Tx, command: Decoded<v1.IRemoveKeys>): v1.IComman
   for (const { key: name, epoch, version } of command.keys) {
     const key = tx.store.keys.byName.get(name);
     if (key?.epoch !== epoch || key.version !== version || tx.store.effects.ofKey(name).length > 0) continue;
-    removeKey(tx, key, EventKind.keyReleased, `key ${name} is removed${byWhom(command)}`);
+    removeKey(tx, key, EventKind.keyRemoved, `key ${name} is removed${byWhom(command)}`);
     keys++;
   }
   return { takeover: { keys } };

@@ -79,10 +79,14 @@ function owned(tx: Tx, row: KeyRow, command: Decoded<v1.IClaimKey>): v1.ICommand
 }
 
 /** Gives the claimant's key its time to live, and responds with all that the claimant needs to serve it. */
-function granted(tx: Tx, row: KeyRow, { ttlMs, intent, sequence }: Decoded<v1.IClaimKey>): v1.ICommandResult {
+function granted(
+  tx: Tx,
+  row: KeyRow,
+  { ttlMs, renews, intent, sequence }: Decoded<v1.IClaimKey>,
+): v1.ICommandResult {
   if (!tx.has("keyLifetimes")) return { key: row.toRecord() };
-  if (ttlMs !== 0 && ttlMs !== row.ttlMs) {
-    row.ttlMs = ttlMs;
+  if (renews || (ttlMs !== 0 && ttlMs !== row.ttlMs)) {
+    row.ttlMs = ttlMs || row.ttlMs;
     restartTtl(tx, row);
   }
   const result = { key: row.toRecord(), begunEffectId: 0, effects: [] as v1.IEffectRecord[] };

@@ -118,6 +118,8 @@ function registerAgain(tx: Tx, node: NodeRow, given: v1.INodeRecord): v1.IComman
       { next: "start the node again: it registers with a new incarnation" },
     );
   update(tx, node, given);
+  // The library learns that its program can be asked for keys at the first call of `own`.
+  if (node.r.foreign && given.handsOverKeys && tx.has("keyLifetimes")) node.r.handsOverKeys = true;
   node.r.changedRevision = tx.revision;
   tx.store.touch(node);
   return { node: { ...node.r } };

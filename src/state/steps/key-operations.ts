@@ -41,6 +41,7 @@ export function transferOf(
 export function transferKey(tx: Tx, key: KeyRow, { operation, to }: KeyTransfer): void {
   moveKey(tx, key, to);
   const [item = {}] = operation.r.items;
+  key.placed = Boolean(item.to) && tx.has("keyLifetimes");
   const moved: v1.IOperationItem = item.key ? { state: "moved", epochAfter: key.epoch } : {};
   operation.r.items = [{ ...item, ...moved, keysMoved: (item.keysMoved ?? 0) + 1 }];
   tx.store.touch(operation);

@@ -42,6 +42,7 @@ export function moveKey(tx: Tx, key: KeyRow, to: NodeRow): void {
   key.sequence = keySequence;
   key.rejected = false;
   key.recalledBy = "";
+  key.placed &&= name === from;
   tx.store.touch(key);
   for (const effect of tx.store.effects.ofKey(key.key)) {
     tx.store.effects.setOwner(effect, name, incarnation);

@@ -20,6 +20,7 @@ export class KeyRow extends Row {
   ttlMs = 0;
   expiresMs = 0;
   recalledBy = "";
+  placed = false;
   scheduledMs = Number.POSITIVE_INFINITY;
   /** Made once: it is needed at every store. */
   readonly #diskKey: Uint8Array;
@@ -58,6 +59,7 @@ export class KeyRow extends Row {
       ttlMs: this.ttlMs,
       expiresMs: this.expiresMs,
       recalledBy: this.recalledBy,
+      placed: this.placed,
     };
   }
 
@@ -76,6 +78,7 @@ export class KeyRow extends Row {
     row.ttlMs = record.ttlMs ?? 0;
     row.expiresMs = record.expiresMs ?? 0;
     row.recalledBy = record.recalledBy ?? "";
+    row.placed = record.placed ?? false;
     return row;
   }
 }

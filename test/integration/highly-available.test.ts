@@ -1,0 +1,221 @@
+import assert from "node:assert/strict";
+import type { ChildProcess } from "node:child_process";
+import { createHash, randomBytes } from "node:crypto";
+import { once } from "node:events";
+import { existsSync, readFileSync } from "node:fs";
+import { basename, join } from "node:path";
+import { Upload } from "tus-js-client";
+import { WebSocket } from "ws";
+import { connectKeys } from "../../src/client/index.js";
+import { freePorts, TestCluster, until } from "./cluster.js";
+import { end, ExampleServer, guidesNginx, NGINX, pathInCheckout, startNginx } from "./key-examples.js";
+import { stepsOf, typeSteps } from "./terminal.js";
+
+const WITHIN_MS = 90_000;
+const UPLOADERS = 6;
+const digestOf = (bytes: Uint8Array) => createHash("sha256").update(bytes).digest("hex");
+
+describe("the highly available examples", function () {
+  this.timeout(300_000);
+  let cluster: TestCluster;
+  let servers: ExampleServer[] = [];
+  let nginx: ChildProcess | undefined;
+  /** The clients go on until then. */
+  let run = { isOver: false };
+  before(async () => {
+    cluster = await TestCluster.start();
+  });
+  beforeEach(() => void (run = { isOver: false }));
+  afterEach(async () => {
+    run.isOver = true;
+    await Promise.all([nginx && end(nginx), ...servers.map((server) => server.end())]);
+  });
+  after(() => cluster?.destroy());
+
+  async function start(kind: string, ...more: string[]) {
+    const ports = await freePorts(3);
+    servers = ports.map(
+      (port, i) =>
+        new ExampleServer(`examples/${kind}-server.mjs`, cluster.endpoints, `${kind}-${i}`, port, more),
+    );
+    return (await Promise.all(servers.map((server) => server.start()))) as [
+      ExampleServer,
+      ExampleServer,
+      ExampleServer,
+    ];
+  }
+  async function must(...args: string[]): Promise<void> {
+    const { code, stdout, stderr } = await cluster.cli(...args);
+    assert.equal(code, 0, stdout + stderr);
+  }
+
+  it("have a tus server of at most 30 lines", () => {
+    assert.ok(
+      readFileSync(pathInCheckout("examples/tus-server.mjs"), "utf8").trimEnd().split("\n").length <= 30,
+    );
+  });
+
+  it("do what the guide prints", async () => {
+    const [a = "", b = ""] = (await freePorts(2)).map(String);
+    const steps = stepsOf(readFileSync(pathInCheckout("docs/coding/highly-available-server.md"), "utf8"));
+    assert.ok(steps.length >= 8);
+    await typeSteps(
+      steps,
+      { cwd: cluster.folder, env: { HOLDFAST_ENDPOINTS: cluster.endpoints, no_proxy: "*" } },
+      (text) =>
+        text
+          .replaceAll(/\b880([12])\b/g, (_, which) => (which === "1" ? a : b))
+          .replaceAll("/tmp/uploads", join(cluster.folder, "guide"))
+          .replace("node examples/", `${process.execPath} ${pathInCheckout("examples")}/`),
+    );
+  });
+
+  it("keep every upload through nginx, while servers are killed, stopped, drained and restarted", async function () {
+    if (!existsSync(NGINX)) {
+      console.log("      SKIPPED: it takes the Debian package nginx-light");
+      this.skip();
+    }
+    const directory = join(cluster.folder, "uploads");
+    const [a, b, c] = await start("tus", directory);
+    const [port = 0] = await freePorts(1);
+    nginx = await startNginx(
+      join(cluster.folder, "nginx"),
+      port,
+      guidesNginx(port, [a.port, b.port, c.port]),
+    );
+    const keys = connectKeys({ nodes: cluster.endpoints.split(","), server: "reader", group: "tus" });
+    const own = run;
+    const digests = new Map<string, string>();
+    const uploads = new Set<Upload>();
+    let retries = 0;
+    /** While it is set, each upload waits after its next chunk. */
+    let gate: Promise<void> | undefined;
+    const upload = (bytes: Buffer) =>
+      new Promise<void>((resolve, reject) => {
+        const each: Upload = new Upload(bytes, {
+          endpoint: `http://127.0.0.1:${port}/files`,
+          chunkSize: 64 * 1024,
+          retryDelays: Array.from({ length: 600 }, () => 100),
+          onShouldRetry: ({ originalResponse }) => ++retries > 0 && originalResponse?.getStatus() !== 404,
+          onAfterResponse: () => gate,
+          onError: reject,
+          onSuccess: () => {
+            uploads.delete(each);
+            digests.set(basename(each.url ?? ""), digestOf(bytes));
+            resolve();
+          },
+        });
+        uploads.add(each);
+        each.start();
+      });
+    const uploaders = Promise.all(
+      Array.from({ length: UPLOADERS }, async () => {
+        while (!own.isOver) await upload(randomBytes(2 ** 20));
+      }),
+    );
+    /** The fault meets a server that owns an unfinished upload, and every upload that had begun then must end. */
+    async function survive(server: ExampleServer, fault: () => unknown): Promise<void> {
+      let open = () => {};
+      await until(`${server.name} owns an upload`, WITHIN_MS, async () => {
+        gate = new Promise((resolve) => (open = resolve));
+        for (const each of uploads)
+          if (
+            each.url &&
+            (await keys.get(`tus/${basename(each.url)}`))?.owner === server.name &&
+            uploads.has(each)
+          )
+            return true;
+        open();
+        return false;
+      });
+      const begun = [...uploads];
+      open();
+      await fault();
+      await Promise.race([
+        uploaders,
+        until("the uploads end", WITHIN_MS, () => !begun.some((each) => uploads.has(each))),
+      ]);
+    }
+    try {
+      await survive(a, () => a.end("SIGKILL"));
+      await a.start();
+      await survive(b, () => b.pause());
+      assert.equal(await b.end("SIGCONT"), 75);
+      await b.start();
+      await survive(c, () => must("drain", c.name));
+      await must("uncordon", c.name);
+      await survive(a, async () => assert.equal(await a.end("SIGTERM"), 0));
+      await a.start();
+    } finally {
+      own.isOver = true;
+      keys.close();
+    }
+    await uploaders;
+    assert.ok(retries > 0 && digests.size >= 4 * UPLOADERS, `${digests.size} uploads, ${retries} retries`);
+    for (const [id, digest] of digests) assert.equal(digestOf(readFileSync(join(directory, id))), digest, id);
+  });
+
+  it("lose no acknowledged message of a room through a kill and a transfer", async () => {
+    const [a, b, c] = await start("room");
+    const own = run;
+    const enter = async ({ port }: ExampleServer) => {
+      const socket = new WebSocket(`ws://127.0.0.1:${port}/lobby`).on("error", () => {});
+      const closed = new Promise((resolve) => socket.on("close", resolve));
+      const first = await Promise.race([once(socket, "message").catch(() => null), closed.then(() => null)]);
+      return { socket, closed, history: first && (JSON.parse(String(first[0])) as string[]) };
+    };
+    (await enter(a)).socket.close();
+    const acknowledged: string[] = [];
+    const closeCodes = new Set<unknown>();
+    let sent = 0;
+    /** Each phase has a few messages, so that the room's state can hold them all. */
+    let sentMax = 0;
+    const talk = async (server: ExampleServer) => {
+      while (!own.isOver) {
+        const known = [...acknowledged];
+        const { socket, closed, history } = await enter(server);
+        if (history === null) continue;
+        assert.deepEqual(
+          known.filter((text) => !history.includes(text)),
+          [],
+        );
+        let mine = "";
+        socket.on("message", (data: Buffer) => {
+          if (!(JSON.parse(String(data)) as string[]).includes(mine)) return;
+          acknowledged.push(mine);
+          mine = "";
+        });
+        const timer = setInterval(() => {
+          if (own.isOver) socket.close();
+          else if (mine === "" && sent < sentMax) socket.send((mine = String(++sent)));
+        }, 5);
+        closeCodes.add(await closed);
+        clearInterval(timer);
+      }
+    };
+    const talkers = Promise.all([b, c].map(talk));
+    const goesOn = () => {
+      const before = acknowledged.length;
+      sentMax = sent + 2_000;
+      return Promise.race([
+        talkers,
+        until("messages are acknowledged", WITHIN_MS, () => acknowledged.length >= before + 20),
+      ]);
+    };
+    await goesOn();
+    await a.end("SIGKILL");
+    await goesOn();
+    await a.start();
+    await must("transfer", "--key", "rooms/lobby", "--to", a.name);
+    await goesOn();
+    own.isOver = true;
+    await talkers;
+    const { socket, history } = await enter(b);
+    socket.close();
+    assert.deepEqual(
+      acknowledged.filter((text) => !history?.includes(text)),
+      [],
+    );
+    assert.ok(closeCodes.has(1006) && closeCodes.has(1012), String([...closeCodes]));
+  });
+});
