@@ -16,7 +16,6 @@ import { dataDirectoryProblem, storeProblem } from "./data-directory.js";
 import { AccountCheck } from "./principals.js";
 import { definitionsFile } from "./shares/definitions-copy.js";
 import { idleShareSettings, reloadedShares, unappliedShareSettings } from "./shares/unapplied.js";
-import { nfsWarnings } from "./schema/nfs.js";
 import { hostIdsWarnings } from "./host-ids.js";
 import { type ExportUsers, exportWarnings } from "./shares/nfs-exports.js";
 import { withoutOverlaps } from "./shares/overlap.js";
@@ -62,7 +61,6 @@ export function checkedConfig(sources: ConfigSources): readonly string[] {
     ...unappliedShares(config, started),
     ...changedSettings(started, config).map(lineOf),
     ...idleShareSettings(config.shares).map(lineOf),
-    ...nfsWarnings(config.nfs).map(lineOf),
     ...auditProblem(config),
     ...(users?.latin1
       ? [

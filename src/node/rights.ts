@@ -16,7 +16,6 @@ import { EventKind } from "../state/index.js";
 import type { v1 } from "../wire/index.js";
 import { quoted } from "../wire/shell.js";
 import { type ConfigSources, loadConfig, type NodeConfig } from "./config.js";
-import { nfsWarnings } from "./schema/nfs.js";
 import { hostIdsWarnings } from "./host-ids.js";
 import { AccountCheck, isQualified, type Lists } from "./principals.js";
 import { changedMembers, changedSettings, withReloaded } from "./changed-settings.js";
@@ -247,7 +246,6 @@ export class Rights {
       ...this.exportConditions(this.inForce.shares),
       ...idleShareSettings(this.inForce.shares),
       ...hostIdsWarnings({ ...this.atStart, shares: [...this.inForce.shares] }),
-      ...nfsWarnings(this.atStart.nfs),
       ...this.unapplied(),
     ];
     const members = changedMembers(this.atStart, this.written, [...this.members()]);

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { type NodeRow, rollingUpgrade } from "../../src/cli/deploy/upgrade.js";
+import { condition } from "../../src/wire/conditions.js";
 
 type Row = { -readonly [Key in keyof NodeRow]: NodeRow[Key] };
 
@@ -18,6 +19,7 @@ describe("a rolling upgrade", () => {
       role,
       build: "old",
       errors: [],
+      conditions: [],
       uptimeMs: 1_000,
     });
     rows = [row("n1", "leader"), row("n2", "follower"), row("n3", "follower")];
@@ -56,6 +58,15 @@ describe("a rolling upgrade", () => {
   it("touches nothing in a cluster that is not healthy", async () => {
     Object.assign(rows[2], DOWN);
     await assert.rejects(upgrade(), /n3 is unreachable/);
+    assert.deepEqual(begun, []);
+  });
+
+  it("touches nothing while a node has a setting that the new release rejects", async () => {
+    rows[0].conditions = [
+      condition("SETTING_IGNORED", "nfs.delegations: all means read, since write delegations can lose data"),
+    ];
+    rows[1].conditions = [condition("SETTING_IGNORED", "share a: newFileMode has no effect without modes")];
+    await assert.rejects(upgrade(), /configuration of n1 has nfs\.delegations: all/);
     assert.deepEqual(begun, []);
   });
 

@@ -19,7 +19,7 @@ describe("an operator and the NFS delegations of a client that is switched off",
     [port = 0] = await freePorts(1);
     const root = join(cluster.folder, "root");
     mkdirSync(join(root, "plans"), { recursive: true });
-    const nfs = `nfs: { listen: "127.0.0.1:${port}", delegations: all }`;
+    const nfs = `nfs: { listen: "127.0.0.1:${port}" }`;
     appendFileSync(cluster.node("n1").config, `shareRoots: [${root}]\n${nfs}\n`);
     cluster.startAll();
     await cluster.untilReady();
@@ -37,7 +37,7 @@ describe("an operator and the NFS delegations of a client that is switched off",
   });
   after(() => cluster?.destroy());
 
-  it("sees them and who is waited for, is warned of `all`, and can remove their share", async () => {
+  it("sees them and who is waited for, and can remove their share", async () => {
     assert.match((await cluster.cli("handles")).stdout, / n1 +delegation /);
     const session = await connect({ nodes: [cluster.endpoints], deadlineMs: WITHIN_MS });
     // Unlike an open, it has no handle while it waits.
@@ -46,7 +46,6 @@ describe("an operator and the NFS delegations of a client that is switched off",
       await until("status names the holder", WITHIN_MS, async () => {
         const { stderr } = await cluster.cli("status");
         assert.match(stderr, /wait for the NFS client laptop \(127\.0\.0\.1\).*\[NFS_RECALL_UNANSWERED\]/);
-        assert.match(stderr, /nfs\.delegations: all means read/);
         return true;
       });
       const { code, stderr } = await cluster.cli("shares", "remove", "plans");

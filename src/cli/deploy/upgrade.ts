@@ -9,6 +9,7 @@ import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { quoted } from "../../wire/shell.js";
 import { requireContextCluster } from "./identity.js";
+import { rejectRemovedSetting, warnsOfRemovedSetting } from "./removed-settings.js";
 import { unfit } from "./this-host.js";
 
 /** Options of `holdfast upgrade`. */
@@ -22,7 +23,7 @@ export interface UpgradeOptions {
 
 export type NodeRow = Pick<
   StatusRow,
-  "node" | "address" | "role" | "health" | "build" | "errors" | "error" | "uptimeMs"
+  "node" | "address" | "role" | "health" | "build" | "errors" | "error" | "uptimeMs" | "conditions"
 >;
 
 /** What an upgrade sees and does. */
@@ -79,6 +80,12 @@ export async function rollingUpgrade(upgrader: Upgrader, target: string, looksMa
     FIRST_LOOKS,
     (now) => now.map(problemOf).find(Boolean) ?? "",
     stopped,
+  );
+  rejectRemovedSetting(
+    rows
+      .filter((row) => row.build !== target && row.conditions.some(warnsOfRemovedSetting))
+      .map(({ node }) => node),
+    "restart one node at a time, and run holdfast upgrade again",
   );
   for (;;) {
     const left = rows.filter((row) => row.build !== target);

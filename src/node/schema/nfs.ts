@@ -1,5 +1,4 @@
 import { z } from "zod";
-import { type Condition, condition } from "../../wire/conditions.js";
 import { accountProblem } from "../../wire/export-entries.js";
 import { limits } from "../../wire/limits.js";
 import { NOBODY_ID, POSIX_ID_MAX } from "../../wire/typed-values.js";
@@ -9,10 +8,10 @@ import { address, network, unless } from "./fields.js";
 export const nfsSchema = z.strictObject({
   listen: address.describe("The NFS listen address. Clients use port 2049 unless they are told another."),
   delegations: z
-    .enum(["none", "read", "all"])
+    .enum(["none", "read"])
     .optional()
     .describe(
-      "The NFS delegations that clients get. `all` means `read`, and gives a warning. Default: `read`, or `none` with an `audit` log, which would miss local opens.",
+      "The NFS delegations that clients get. Default: `read`, or `none` with an `audit` log, which would miss local opens.",
     ),
 });
 
@@ -51,16 +50,3 @@ export const exportsSchema = z
   .max(limits.nfsExportsMax, `at most ${limits.nfsExportsMax} entries: name networks in place of hosts`);
 
 export type NfsExports = z.infer<typeof exportsSchema>;
-
-export function nfsWarnings(nfs: z.infer<typeof nfsSchema> | undefined): Condition[] {
-  return nfs?.delegations === "all"
-    ? [
-        condition(
-          "SETTING_IGNORED",
-          "nfs.delegations: all means read, since write delegations can lose data",
-          "",
-          "set it to read",
-        ),
-      ]
-    : [];
-}

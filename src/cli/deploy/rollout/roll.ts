@@ -5,7 +5,7 @@ import { unfit } from "../this-host.js";
 import { FIRST_LOOKS, type NodeRow, problemOf, untilHealthy, watcher } from "../upgrade.js";
 import { stopsNode, type Visit } from "./visits.js";
 
-export type Row = NodeRow & Pick<StatusRow, "conditions" | "leader">;
+export type Row = NodeRow & Pick<StatusRow, "leader">;
 
 /** What a rollout sees and does. */
 export interface Roller {

@@ -4,6 +4,7 @@ import { checkConfig, type NodeConfig } from "../../../node/config.js";
 import { ETC, FENCE_KEYRING, TLS, UNITS } from "../bundle.js";
 import { CONFIG, KEEPALIVED, unitFile } from "../installed-files.js";
 import type { Plan, PlannedHost } from "../plan.js";
+import { hasRemovedSetting } from "../removed-settings.js";
 import { lineOf } from "../template.js";
 import { AWAIT_STEP } from "./exclusion.js";
 import { BLOCKERS } from "./scripts.js";
@@ -23,6 +24,7 @@ export interface Facts {
   readonly isRunning: boolean;
   /** Null without a configuration that this program understands. */
   readonly config: NodeConfig | null;
+  readonly hasRemovedSetting: boolean;
   /** The CA's certificate; empty without one. */
   readonly ca: string;
   /** Its data directory is that of a node. */
@@ -91,6 +93,7 @@ export async function survey(shell: Shell, plan: Plan, host: PlannedHost, data: 
     user: lineOf(text("unit"), "User=") ?? "",
     isRunning: found.has("running"),
     config: configIn(text("config")) ?? null,
+    hasRemovedSetting: hasRemovedSetting(text("config")),
     ca: text("ca").trim(),
     hasData: found.has("data"),
     blockers: text("blockers").split("\n").filter(Boolean),
