@@ -516,7 +516,11 @@ describe("what holdfast deploy sends to a host", () => {
     const directory = new ClusterDirectory(join(home, "cluster"));
     directory.create("--dir");
     const needs = (days: number, plan = PLAN) => {
-      new Authority(directory.certs).issue("n1", ["192.0.2.1", "192.0.2.10"], days);
+      new Authority(directory.certs).issue(
+        "n1",
+        ["192.0.2.1", "192.0.2.10", "nodes.holdfast.internal"],
+        days,
+      );
       return directory.needsCertificate(plan, hostAt(1));
     };
     assert.deepEqual(
