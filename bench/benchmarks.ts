@@ -30,5 +30,6 @@ export const BENCHMARKS: readonly Benchmark[] = [
   part("failover/main.js", "programs"),
   { sections: ["operations"], command: "main.js --levels 1,64 --seconds 1.5 --warm 4 --no-unary" },
   { sections: ["lock-rates", "lock-callers"], command: "locks/main.js" },
+  { sections: ["capacity"], command: "capacity.js" },
   { sections: ["keys"], command: "keys.js" },
 ];

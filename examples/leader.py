@@ -1,4 +1,4 @@
-# A leader, and only one, beside those in other languages. docs/coding/protocol.md says how to run it.
+# A leader, and only one, beside those in other languages. docs/coding/python-and-go.md says how to run it.
 import sys, time
 
 from holdfast_locks import Locks

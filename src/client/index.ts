@@ -47,7 +47,7 @@ export {
 } from "./keys.js";
 export type { ClientOptions, ClientTls, ClientTlsFiles } from "./options.js";
 export type { LockHolder, ObserveOptions } from "./lock-observers.js";
-export type { NamedLock, NamedLockOptions } from "./named-lock.js";
+export type { GrantedLock, NamedLock, NamedLockOptions } from "./named-lock.js";
 export type { NewFile } from "./new-directory.js";
 export type { Outcome } from "./outcomes.js";
 export { parsePath, type FilePath } from "./paths.js";

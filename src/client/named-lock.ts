@@ -1,6 +1,6 @@
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { checkedLockTimeout, checkedLockValue, parseLockName, VALUES_NEED_14 } from "../wire/named-locks.js";
-import { checkedDeadline } from "./arguments.js";
+import { checkedDeadline, checkText } from "./arguments.js";
 import type { SessionEngine } from "./engine.js";
 import { FileLocks } from "./file-lock.js";
 import { LockClaims } from "./lock-claims.js";
@@ -36,13 +36,17 @@ export interface NamedLock {
    * when the session is closed. `release` does not abort it.
    */
   readonly lost: AbortSignal;
-  /** Aborts when an operator asks for the lock with `holdfast transfer --lock`: finish, and release it. */
-  readonly recalled: AbortSignal;
   /** How much longer the lock is certain without a further word from the cluster. Zero once it is lost or released. */
   leftMs(): number;
   /** Never rejects, and may be repeated. Without a cluster it waits no longer than the lock lasts. */
   release(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
+}
+
+/** What `lock` and `tryLock` resolve with. */
+export interface GrantedLock extends NamedLock {
+  /** Aborts when an operator asks for the lock with `holdfast transfer --lock`: finish, and release it. */
+  readonly recalled: AbortSignal;
 }
 
 /** One call for a lock. */
@@ -84,8 +88,9 @@ export class NamedLocks {
   }
 
   /** Null: another client holds it, and the call was not to wait. */
-  async take(name: string, options: NamedLockOptions, waits: boolean): Promise<NamedLock | null> {
+  async take(name: string, options: NamedLockOptions, waits: boolean): Promise<GrantedLock | null> {
     const { runtime, settings, info } = this.#engine;
+    checkText("name", name);
     const lockName = parseLockName(name);
     const deadlineMs = checkedDeadline(options.deadlineMs ?? (waits ? Infinity : settings.deadlineMs));
     const wanted: LockWanted = {
@@ -140,7 +145,7 @@ export class NamedLocks {
     this.#claims.stop();
   }
 
-  #granted(name: string, held: LockHeld | null): NamedLock | null {
+  #granted(name: string, held: LockHeld | null): GrantedLock | null {
     if (held === null) return null;
     const { token, lease } = held;
     let released: Promise<void> | null = null;

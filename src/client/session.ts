@@ -14,7 +14,7 @@ import { basicInfoOf, type FileAttributes, Handle } from "./handle.js";
 import { HandleState } from "./handle-state.js";
 import { listEntries } from "./listing.js";
 import type { LockHolder, ObserveOptions } from "./lock-observers.js";
-import { type NamedLock, type NamedLockOptions, NamedLocks } from "./named-lock.js";
+import { type GrantedLock, type NamedLockOptions, NamedLocks } from "./named-lock.js";
 import { type DirectoryOptions, makeFilledDirectory, type NewFile } from "./new-directory.js";
 import type { Outcome } from "./outcomes.js";
 import { parsePath, pathInShare } from "./paths.js";
@@ -129,12 +129,12 @@ export class Session {
   }
 
   /** Waits for the lock of this name, first come, first served. "share:/path" names the first byte of that file instead. */
-  async lock(name: string, options: NamedLockOptions = {}): Promise<NamedLock> {
-    return (await this.#locks.take(name, options, true)) as NamedLock;
+  async lock(name: string, options: NamedLockOptions = {}): Promise<GrantedLock> {
+    return (await this.#locks.take(name, options, true)) as GrantedLock;
   }
 
   /** Takes the lock of this name if it is free now; null if another client holds it or waits for it. */
-  tryLock(name: string, options: NamedLockOptions = {}): Promise<NamedLock | null> {
+  tryLock(name: string, options: NamedLockOptions = {}): Promise<GrantedLock | null> {
     return this.#locks.take(name, options, false);
   }
 

@@ -1,5 +1,5 @@
 /** The names, holders and timeouts of named locks, for the library, the command and the Locks service alike. */
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import { access } from "./access.js";
 import { ErrorCode, errorDetail, HoldfastError } from "./errors.js";
 import { v1 } from "./index.js";
@@ -99,7 +99,7 @@ export function checkedLockValue(value: string): string {
 
 /** What a process shows of the secret that its watchdog has. */
 export function endDigestOf(secret: Uint8Array): Uint8Array {
-  return createHash("sha256").update(secret).digest();
+  return hash("sha256", secret, "buffer");
 }
 
 /** The id under which the state knows the process with this digest. */
@@ -143,9 +143,7 @@ export function holderIds(principal: string, { name, holder }: v1.ILockHolder) {
         next: "draw a random id, such as a UUID",
       },
     );
-  const digest = createHash("sha512")
-    .update(JSON.stringify([principal, name ?? "", holder]))
-    .digest();
+  const digest = hash("sha512", JSON.stringify([principal, name ?? "", holder]), "buffer");
   return {
     id: digest.subarray(32, 48),
     sessionId: 2 ** 52 + Number(digest.readBigUInt64BE(0) >> 12n),

@@ -310,7 +310,7 @@ describe("holdfast init", () => {
     );
     assert.equal(
       new X509Certificate(read("nas1", "tls", "node.crt")).subjectAltName,
-      "DNS:files, DNS:files.office.test, DNS:nas1.office.test, IP Address:192.0.2.1, IP Address:192.0.2.10",
+      "DNS:files, DNS:files.office.test, DNS:nas1.office.test, IP Address:192.0.2.1, IP Address:192.0.2.10, DNS:nodes.holdfast.internal",
     );
   });
 

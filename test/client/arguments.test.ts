@@ -80,6 +80,7 @@ describe("client: arguments that cannot be sent", () => {
     const accounts = Array.from({ length: limits.messageFieldsMax }, () => "a");
     await rejectAtOnce([
       [() => session.stat(`demo:/${LONE}`), /^path is .*lone surrogate/],
+      [() => session.lock(LONE), /^name is .*lone surrogate/],
       [() => session.open(`${LONE}:/a`), /^share is /],
       [() => session.open("demo:/a", { fence: 0.5 }), /is 0.5: an integer/],
       [() => session.open("demo:/a", { blob: "text" as never }), /^blob is "text": a Uint8Array/],

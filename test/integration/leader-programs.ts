@@ -7,7 +7,9 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
 export const root = fileURLToPath(new URL("../../..", import.meta.url));
-const GUIDE = readFileSync(join(root, "docs/coding/protocol.md"), "utf8");
+const GUIDE = ["protocol", "python-and-go"]
+  .map((page) => readFileSync(join(root, `docs/coding/${page}.md`), "utf8"))
+  .join("");
 /** Debian's own, which has its packages. */
 export const PYTHON = "/usr/bin/python3";
 

@@ -1,6 +1,6 @@
 import { constants, hostname } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
-import { ErrorCode, HoldfastError, type NamedLock, type Session } from "../../client/index.js";
+import { ErrorCode, HoldfastError, type GrantedLock, type Session } from "../../client/index.js";
 import { programWatchdog } from "../../watchdog/program-watchdog.js";
 import { openWatchedSession } from "../connect.js";
 import { parseDuration, usageError, type CliContext } from "../context.js";
@@ -112,7 +112,7 @@ interface Wanted {
   readonly shared: boolean;
 }
 
-async function acquire(context: CliContext, session: Session, wanted: Wanted): Promise<NamedLock> {
+async function acquire(context: CliContext, session: Session, wanted: Wanted): Promise<GrantedLock> {
   const { name, target, waitMs, shared } = wanted;
   const untilMs = performance.now() + waitMs;
   const tryLock = (deadlineMs: number) =>

@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { constants } from "node:os";
-import type { NamedLock } from "../../client/index.js";
+import type { GrantedLock } from "../../client/index.js";
 import { ErrorCode, type HoldfastError } from "../../wire/errors.js";
 import { printable } from "../../wire/format.js";
 import { GroupWitness } from "./group-witness.js";
@@ -14,7 +14,7 @@ export type Ending =
   | { readonly lost: string }
   | { readonly notStarted: Error };
 
-export type HeldLock = Pick<NamedLock, "name" | "token" | "lost" | "recalled" | "leftMs">;
+export type HeldLock = Pick<GrantedLock, "name" | "token" | "lost" | "recalled" | "leftMs">;
 
 export interface Command {
   /** The last arguments of this process. */

@@ -119,13 +119,13 @@ class Waiter {
     const { value = null, endDigest = null } = this.request;
     const untilMs = clock.monotonicMs() + (waitMs ?? Infinity);
     for (;;) {
-      if (this.call.signal.aborted) throw new HoldfastError(ErrorCode.NOT_READY, "the caller has gone");
       // The last request does not wait, so the log decides between a grant and the end of the wait.
       const waits = clock.monotonicMs() < untilMs;
       this.notice = null;
       const status = await this.channel.acquire({ name, holder, timeoutMs, shared, value, endDigest, waits });
       const token = status.waits ? await this.inQueue(status.timeoutMs ?? 0, untilMs) : status.token;
       if (token) return token;
+      if (this.call.signal.aborted) throw new HoldfastError(ErrorCode.NOT_READY, "the caller has gone");
     }
   }
 

@@ -124,9 +124,17 @@ export function fileServiceHandlers(parts: FileServiceParts): {
       (response) => response[reply],
     );
   const holderCall = (call: ServerUnaryCall<unknown, unknown>): HolderCall => {
+    // Its signal is made at the first use, and only a call that waits has one.
     const gone = new AbortController();
     call.on("cancelled", () => gone.abort());
-    return { node: parts.node, peer: peerOf(call), signal: gone.signal, runtime: parts.runtime };
+    return {
+      node: parts.node,
+      peer: peerOf(call),
+      runtime: parts.runtime,
+      get signal() {
+        return gone.signal;
+      },
+    };
   };
   const ofHolder =
     <Request, Reply>(run: (call: HolderCall, request: Request) => Promise<Reply>) =>

@@ -2,7 +2,7 @@ import {
   connectOver,
   ErrorCode,
   HoldfastError,
-  type NamedLock,
+  type GrantedLock,
   type Session,
 } from "../../../src/client/index.js";
 import { SimClock, SimProcess, Violation } from "../../../src/testing/sim/index.js";
@@ -105,7 +105,7 @@ export class Holders {
     }
   }
 
-  private async hold(name: string, lock: NamedLock, { process, place }: Program): Promise<void> {
+  private async hold(name: string, lock: GrantedLock, { process, place }: Program): Promise<void> {
     const { world, prng } = this;
     let [isBlocked, hasHeard] = [false, false];
     // A process that is blocked runs no timer, so its first look at the signal counts.
