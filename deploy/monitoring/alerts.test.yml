@@ -26,6 +26,13 @@ tests:
         exp_samples: [{ labels: '{alertname="HoldfastNoNodeServesFiles"}', value: 1 }]
   - interval: 1m
     input_series:
+      - { series: 'holdfast_condition{code="NO_NODE_ACCEPTS_SESSIONS",severity="critical",subject="cluster",instance="n1",job="holdfast"}', values: '1x10' }
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples: [{ labels: '{alertname="HoldfastNoNodeAcceptsSessions",severity="critical"}', value: 1 }]
+  - interval: 1m
+    input_series:
       - { series: 'holdfast_peer_lag_seconds{peer="n2",instance="n1",job="holdfast"}', values: '5x10' }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})

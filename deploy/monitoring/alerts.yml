@@ -39,6 +39,14 @@ groups:
           conditions: NO_NODE_SERVES
           summary: "No node serves files: clients wait"
           next: "holdfast status says why"
+      - alert: HoldfastNoNodeAcceptsSessions
+        expr: max by (job) (holdfast_condition{code="NO_NODE_ACCEPTS_SESSIONS"})
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          conditions: NO_NODE_ACCEPTS_SESSIONS
+          summary: "No node accepts sessions: programs cannot connect"
+          next: "holdfast uncordon NODE"
       - alert: HoldfastServesNoFiles
         expr: holdfast_lease_left_seconds <= 0
         for: 1m
@@ -52,7 +60,7 @@ groups:
         # Nodes of 0.4.0 and earlier have only the second metric.
         expr: >-
           max by (job, code, subject) (holdfast_condition{severity=~"critical|error",
-          code!~"NODE_UNREACHABLE|QUORUM_LOST|NO_NODE_SERVES|LEASE_NOT_HELD|DATA_DISK_FULL"})
+          code!~"NODE_UNREACHABLE|QUORUM_LOST|NO_NODE_SERVES|NO_NODE_ACCEPTS_SESSIONS|LEASE_NOT_HELD|DATA_DISK_FULL"})
           or (holdfast_problems > 0 unless on (job, instance) holdfast_condition)
         for: 5m
         labels: { severity: warning }

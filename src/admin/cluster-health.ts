@@ -4,15 +4,15 @@ import { duration } from "../wire/format.js";
 import { type AskedCluster, askAny, within } from "./ask.js";
 import { collectStatus, hasQuorum, LOOK_MS, type StatusRow } from "./status.js";
 import { servesFiles } from "../wire/serves-files.js";
-import type { v1 } from "../wire/index.js";
+import { type Registered, unservedClients } from "./unserved.js";
 import { virtualIpConditions } from "./virtual-ip.js";
 
 /** What is known of a cluster at one moment. */
 export interface Observation {
   readonly rows: readonly StatusRow[];
   readonly quorum: boolean;
-  /** What the log says, which also knows the nodes that are down. */
-  readonly hasFileNodes: boolean;
+  /** What the log says, which also knows the nodes that are down. Empty if no node has told. */
+  readonly registered: readonly Registered[];
 }
 
 /** A condition as people and programs get it; keys are those of the JSON. */
@@ -29,22 +29,24 @@ export interface Health extends Observation {
   readonly verdict: Verdict;
 }
 
-/** Asks every node, and judges the cluster. */
-export async function clusterHealth(cluster: AskedCluster): Promise<Health> {
+/** Asks every node, and judges the cluster. `minorityMs`: the wait for a quorum while half of the nodes or more do not respond. */
+export async function clusterHealth(cluster: AskedCluster, minorityMs = LOOK_MS): Promise<Health> {
   const rows = await collectStatus(cluster);
   const endpoints = rows.filter(({ error }) => error === null).map(({ address }) => address);
   const responding = within({ ...cluster, endpoints }, LOOK_MS);
-  const mustAskLog = endpoints.length > 0 && !rows.some(isFileNode);
+  const isMinority = 2 * endpoints.length <= rows.filter(({ node }) => node !== "").length;
   const [quorum, listed] = await Promise.all([
-    hasQuorum(responding),
-    mustAskLog ? askAny(responding, "ListNodes", { stale: true }).catch(() => null) : null,
+    hasQuorum(isMinority ? within(responding, minorityMs) : responding),
+    endpoints.length > 0 ? askAny(responding, "ListNodes", { stale: true }).catch(() => null) : null,
   ]);
-  return healthOf({ rows, quorum, hasFileNodes: hasFileNodes(listed?.nodes ?? []) });
+  const keys = new Map(listed?.extras.map((extra) => [extra.name, extra.keys]));
+  const registered = (listed?.nodes ?? []).map((node) => ({ node, keys: keys.get(node.name) ?? 0 }));
+  return healthOf({ rows, quorum, registered });
 }
 
 /** Users' own file servers do not count: their clients do not depend on a file node. */
-export function hasFileNodes(nodes: readonly v1.INodeRecord[]): boolean {
-  return nodes.some(({ foreign, shares }) => !foreign && !!shares?.length);
+export function hasFileNodes({ rows, registered }: Observation): boolean {
+  return rows.some(isFileNode) || registered.some(({ node }) => !node.foreign && !!node.shares?.length);
 }
 
 export function healthOf(seen: Observation): Health {
@@ -62,6 +64,7 @@ export function conditionsAcross(seen: Observation): Condition[] {
   const { rows } = seen;
   return [
     ...availability(seen),
+    ...(seen.quorum ? unservedClients(seen.registered) : []),
     ...rows.flatMap((row) => absence(row, seen.quorum)),
     ...mixedClusters(rows),
     ...virtualIpConditions(rows),
@@ -98,7 +101,8 @@ const isFileNode = ({ roles }: StatusRow): boolean => roles.includes("file-node"
 /** An endpoint at which there was a node once is no fault of the cluster. */
 const isNowhere = ({ node, error }: StatusRow): boolean => node === "" && error !== null;
 
-function availability({ rows, quorum, hasFileNodes }: Observation): Condition[] {
+function availability(seen: Observation): Condition[] {
+  const { rows, quorum } = seen;
   if (rows.every(({ error }) => error !== null)) {
     const next = "start the cluster (holdfast up), or name its nodes with --endpoints host:port,host:port";
     return [condition("NO_NODE_RESPONDS", "no node responds", CLUSTER, next)];
@@ -107,7 +111,7 @@ function availability({ rows, quorum, hasFileNodes }: Observation): Condition[] 
     const next = "start the nodes that are down (holdfast node --config FILE)";
     return [condition("QUORUM_LOST", "no quorum: nothing can be changed", CLUSTER, next)];
   }
-  if (rows.some(servesFiles) || !(hasFileNodes || rows.some(isFileNode))) return [];
+  if (rows.some(servesFiles) || !hasFileNodes(seen)) return [];
   return [condition("NO_NODE_SERVES", "no node serves files: clients wait", CLUSTER)];
 }
 

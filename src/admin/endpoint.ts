@@ -169,6 +169,7 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
   ],
   [/Protocol error/, "the server there does not speak gRPC"],
   [/waiting for|Deadline exceeded/i, "no response in time"],
+  [/No connection established. Last error: null/, "no connection"],
 ];
 
 /** The transport's words for a node that cannot be reached, made short enough for a row of a table. */

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { conditionsAcross, hasFileNodes } from "../admin/cluster-health.js";
+import { conditionsAcross } from "../admin/cluster-health.js";
 import { AdminEndpoint } from "../admin/endpoint.js";
 import { addressesOfNodes } from "../admin/ask.js";
 import { clockConditions, LOOK_MS, type StatusRow, statusRow } from "../admin/status.js";
@@ -73,8 +73,10 @@ export class ClusterWatch implements ReportsConditions {
     rows.push(statusRow({ name: node, address: "", value: this.parts.ownState() }));
     rows.sort((a, b) => a.node.localeCompare(b.node));
     const quorum = replica.leader().leaderId !== 0;
+    const { state } = replica;
+    const registered = [...state.nodes()].map((each) => ({ node: each, keys: state.loadOf(each.name).keys }));
     return [
-      ...conditionsAcross({ rows, quorum, hasFileNodes: hasFileNodes(nodes) }),
+      ...conditionsAcross({ rows, quorum, registered }),
       ...clockConditions(node, clocks).map((each) => completed(each, node)),
     ];
   }

@@ -25,6 +25,8 @@ export const CONDITIONS = {
   NO_NODE_RESPONDS: row("critical", "None of the endpoints responds, so nothing is known of the cluster.", "start the cluster, or correct --endpoints"),
   QUORUM_LOST: row("critical", "Fewer than a majority of the voters reach each other. Nothing can be opened, locked or changed.", "start the nodes that are down; if they are lost for good, see docs/operating/recovery.md"),
   NO_NODE_SERVES: row("critical", "Every file node is down, or lacks its lease or all its storage. Clients wait.", "repair what the nodes report"),
+  NO_NODE_ACCEPTS_SESSIONS: row("critical", "Every node that is up is cordoned or drained. Programs cannot connect, so they open no file and take no lock.", "holdfast uncordon NODE"),
+  KEYS_WITHOUT_SERVER: row("error", "A group has orphaned resume keys, and none of its servers is up. The clients of that group wait.", "start a server of the group; if it is gone for good, holdfast nodes remove SERVER --drop-keys"),
   NODE_UNREACHABLE: row("error", "A node does not respond. Its sessions fail over, and the cluster tolerates one failure less.", "systemctl status holdfast, on its host"),
   NODE_STOPPING: row("error", "A node is shutting down, and hands its sessions over.", "start it again when the work is done"),
   CLUSTERS_MIXED: row("error", "The nodes that respond belong to different clusters.", "correct --endpoints, or the node's data directory"),
@@ -126,7 +128,7 @@ export interface Condition {
   readonly code: ConditionCode;
   readonly severity: Severity;
   /**
-   * What it is about: `cluster`, `node/NAME`, `share/NAME`, `shares` or `address/IP`; empty for the node that reports it. With the
+   * What it is about: `cluster`, `node/NAME`, `share/NAME`, `shares`, `group/NAME` or `address/IP`; empty for the node that reports it. With the
    * code it identifies the condition over time. It is a label of a metric, which needs no login, so it names no file and no user.
    */
   readonly subject: string;

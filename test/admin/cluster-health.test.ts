@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { hasFileNodes, healthOf, linesOnce, type Observation } from "../../src/admin/cluster-health.js";
+import { healthOf, linesOnce, type Observation } from "../../src/admin/cluster-health.js";
 import { statusRow } from "../../src/admin/status.js";
 import { completed, condition } from "../../src/wire/conditions.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
-import type { v1 } from "../../src/wire/index.js";
+import { v1 } from "../../src/wire/index.js";
 
 /** Nodes n1, n2, ... that are healthy but for what is given. Null stands for one that does not respond. */
 function judge(states: readonly (v1.INodeState | null)[], more: Partial<Observation> = {}) {
@@ -12,7 +12,7 @@ function judge(states: readonly (v1.INodeState | null)[], more: Partial<Observat
     if (state === null) return statusRow({ ...at, error: new HoldfastError(ErrorCode.NOT_READY, "refused") });
     return statusRow({ ...at, value: { health: "ok", roles: ["file-node"], leaseLeftMs: 900, ...state } });
   });
-  const { conditions, verdict } = healthOf({ rows, quorum: true, hasFileNodes: true, ...more });
+  const { conditions, verdict } = healthOf({ rows, quorum: true, registered: [], ...more });
   return { conditions, summary: [verdict, ...conditions.map(({ code }) => code)].join(" ") };
 }
 
@@ -31,8 +31,35 @@ describe("the health of a cluster", () => {
   it("is good with coordinators alone, whatever the file servers of its users serve", () => {
     const coordinator = { roles: ["coordinator"], leaseLeftMs: 0 };
     const judged = (foreign: boolean) =>
-      judge([coordinator, coordinator], { hasFileNodes: hasFileNodes([{ foreign, shares: ["a"] }]) }).summary;
+      judge([coordinator, coordinator], { registered: [{ node: { foreign, shares: ["a"] }, keys: 0 }] })
+        .summary;
     assert.deepEqual([judged(true), judged(false)], ["healthy", "unavailable NO_NODE_SERVES"]);
+  });
+
+  const UP = v1.NodeStatus.NODE_UP;
+  const judgeLog = (...nodes: (v1.INodeRecord & { keys?: number })[]) =>
+    judge([{}], { registered: nodes.map((node) => ({ node, keys: node.keys ?? 0 })) });
+
+  it("is unavailable if no node that is up accepts sessions", () => {
+    const closed = [
+      { name: "n1" },
+      { name: "n2", status: UP, cordoned: true },
+      { name: "n3", status: UP, draining: true },
+      { name: "kv", status: UP, foreign: true },
+    ];
+    const { summary, conditions } = judgeLog(...closed);
+    assert.equal(summary, "unavailable NO_NODE_ACCEPTS_SESSIONS");
+    assert.equal(conditions[0]?.next, "holdfast uncordon n2");
+    assert.equal(judgeLog(...closed, { name: "n4", status: UP }).summary, "healthy");
+  });
+
+  it("is degraded by each group that has keys and no server", () => {
+    const of = (group: string, keys: number) => ({ foreign: true, labels: { group }, keys });
+    const served = [of("mail", 4), { ...of("mail", 0), status: UP, cordoned: true }, of("empty", 0)];
+    assert.equal(judgeLog(...served).summary, "healthy");
+    const { summary, conditions } = judgeLog(...served, of("kv", 2), of("kv", 3));
+    assert.equal(summary, "degraded KEYS_WITHOUT_SERVER");
+    assert.equal(conditions[0]?.text, "group kv has 5 orphaned resume keys, and no server that is up");
   });
 
   it("lists the worst first, and is as bad as that", () => {

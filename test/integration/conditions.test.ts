@@ -6,6 +6,7 @@ import { askInTurn } from "../../src/admin/ask.js";
 import { events } from "../../src/cli/commands/events.js";
 import { status } from "../../src/cli/commands/status.js";
 import { type CliContext, makeContext } from "../../src/cli/context.js";
+import { connectKeys } from "../../src/client/index.js";
 import { Collector } from "../../src/console/collect.js";
 import { type ConditionCode, CONDITIONS } from "../../src/wire/conditions.js";
 import { TestCluster, until } from "./cluster.js";
@@ -102,6 +103,11 @@ describe("a condition is in status, its JSON, the console, the events and the me
           POLL_MS,
         ),
       ),
+    );
+
+  const cordonAll = (cordoned: boolean) =>
+    Promise.all(
+      cluster.nodes.map(({ name }) => askInTurn(asked(), "ScheduleNode", { node: name, cordoned })),
     );
 
   function rewrite(file: string, text: string): void {
@@ -201,6 +207,20 @@ describe("a condition is in status, its JSON, the console, the events and the me
       brings: { FAILOVERS_PAUSED: "cluster" },
       begin: () => askInTurn(asked(), "PauseTakeovers", { forMs: 3_600_000, reason: "test" }),
       end: () => askInTurn(asked(), "PauseTakeovers", {}),
+    },
+    {
+      what: "cordoned nodes, and a key whose server has left",
+      brings: { NO_NODE_ACCEPTS_SESSIONS: "cluster", KEYS_WITHOUT_SERVER: "group/kv" },
+      async begin() {
+        const keys = connectKeys({ nodes: asked().endpoints, server: "kv-a", group: "kv" });
+        await keys.claim("cart", Buffer.of());
+        await keys.leave();
+        await cordonAll(true);
+      },
+      async end() {
+        await cordonAll(false);
+        await askInTurn(asked(), "RemoveServer", { name: "kv-a", dropKeys: true });
+      },
     },
     {
       what: "a root that local users can enter",

@@ -279,7 +279,8 @@ describe("resume keys on three nodes", function () {
       await until(
         "all nodes are well",
         WITHIN_MS,
-        async () => (await cluster.cli("status")).code === EXIT.ok,
+        // The groups of earlier tests have left orphans, so the cluster as a whole is degraded.
+        async () => (await cluster.items<{ health: string }>("status")).every(({ health }) => health === "ok"),
       );
     }
   });
