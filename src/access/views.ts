@@ -106,6 +106,7 @@ export class View {
   readonly failover = (record: v1.IFailoverRecord): v1.IFailoverRecord => ({
     ...record,
     cause: this.text(record.cause),
+    ...(record.key && !this.hasKeysOf(record.from, record.revision) && { key: "" }),
   });
 
   readonly hasEvent = (event: v1.IEvent): boolean => {

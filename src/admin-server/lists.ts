@@ -228,7 +228,13 @@ function isAtOrBelow({ share, path }: HandleRecord, name: string): boolean {
 
 /** Failover records, oldest first; one when an id is given. */
 export function listFailovers(state: StateView, request: v1.IListRecordsRequest): v1.IListFailoversReply {
-  const all = failoversOf(state).sort((a, b) => a.id - b.id);
+  const { zeroWallMs } = state.cluster();
+  // The record of a restart has only cluster time, which omits the periods without a leader.
+  const timeOf = (clusterMs: number) =>
+    zeroWallMs === 0 ? "" : new Date(zeroWallMs + clusterMs).toISOString();
+  const all = failoversOf(state)
+    .map((record) => ({ ...record, wallTime: record.wallTime || timeOf(record.begunMs) }))
+    .sort((a, b) => a.id - b.id);
   if (!request.id) return { failovers: all.slice(-limits.pageMax) };
   const one = all.filter((record) => String(record.id) === request.id);
   if (one.length === 0) {

@@ -26,7 +26,7 @@ export function getLock(state: StateView, request: v1.IGetLockRequest, view: Vie
   };
 }
 
-function partyOf(state: StateView, claim: ClaimRecord): v1.ILockParty {
+export function partyOf(state: StateView, claim: ClaimRecord): v1.ILockParty {
   const { id: handleId, token, value, timeoutMs, shared, recalled, revoked } = claim;
   const { session } = state.claimAsHandle(claim);
   const who = session.clientName || nameOf(session);

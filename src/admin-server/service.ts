@@ -15,6 +15,8 @@ import { toServiceError } from "../wire/grpc-errors.js";
 import type { v1 } from "../wire/index.js";
 import { rewordEvent } from "../wire/reword.js";
 import { closeHandle } from "./close-handle.js";
+import { findLocksAndKeys } from "./find-by-name.js";
+import { transferHarms } from "./harms.js";
 import { changeKeys, listKeys, removeServer } from "./keys.js";
 import { listFailovers, listHandles, listLocks, listNodes, listOperations, listSessions } from "./lists.js";
 import { explain } from "./explain/index.js";
@@ -36,7 +38,7 @@ export interface AdminParts extends SnapshotParts, EventParts {
   usedNumbers(): readonly number[];
   shareSpace(): Promise<v1.IShareSpace[]>;
   /** Undefined while the audit log is off. */
-  recentAudit(): Promise<string[]> | undefined;
+  recentAudit(words: readonly string[]): Promise<string[]> | undefined;
 }
 
 /** The gRPC handlers of the Admin service. Who may call which is in the authorization table. */
@@ -101,8 +103,8 @@ export function adminHandlers(parts: AdminParts): UntypedServiceImplementation {
     ListSpace: unary(async (_request, call) => ({
       shares: (await parts.shareSpace()).filter(viewFor(call).has),
     })),
-    ReadAudit: unary(async () => {
-      const lines = await parts.recentAudit();
+    ReadAudit: unary(async ({ words }: v1.IReadAuditRequest) => {
+      const lines = await parts.recentAudit(words ?? []);
       return { enabled: lines !== undefined, lines: lines ?? [] };
     }),
     ScheduleNode: unary((request: v1.IScheduleNode) => command({ scheduleNode: request })),
@@ -119,9 +121,14 @@ export function adminHandlers(parts: AdminParts): UntypedServiceImplementation {
     }),
     PlanTransfer: unary(async (request: v1.ITransferRequest, call) => {
       requireShareAccess(call, request.share);
-      return planFor(await transfers.plan(request), viewFor(call));
+      const [plan, view] = [await transfers.plan(request), viewFor(call)];
+      return { ...planFor(plan, view), harms: transferHarms(replica.state, request, plan.items ?? [], view) };
     }),
     Transfer: unary((request: v1.ITransferRequest) => transfers.begin(request)),
+    FindLocksAndKeys: unary(async ({ text }: v1.IFindRequest, call) => ({
+      ...(await findLocksAndKeys(replica.state, text ?? "", viewFor(call), othersFirst)),
+      clusterTimeMs: Math.round(replica.clusterTimeMs()),
+    })),
     GetLock: unary(async (request: v1.IGetLockRequest, call) => {
       await replica.readBarrier(deadline());
       return getLock(replica.state, request, viewFor(call));

@@ -4,7 +4,7 @@ import { duration } from "../wire/format.js";
 import { type AskedCluster, askAny, within } from "./ask.js";
 import { collectStatus, hasQuorum, LOOK_MS, type StatusRow } from "./status.js";
 import { servesFiles } from "../wire/serves-files.js";
-import { type Registered, unservedClients } from "./unserved.js";
+import { type Registered, unservedClients } from "../wire/unserved.js";
 import { virtualIpConditions } from "./virtual-ip.js";
 
 /** What is known of a cluster at one moment. */

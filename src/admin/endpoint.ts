@@ -20,6 +20,7 @@ export interface AdminCalls {
   ListKeys: [v1.IListKeysRequest, Decoded<v1.IListKeysReply>];
   RemoveServer: [v1.IRemoveServerRequest, Decoded<v1.IRemoveServerReply>];
   RemoveKeys: [v1.IRemoveKeys, Decoded<v1.ICommandResult>];
+  FindLocksAndKeys: [v1.IFindRequest, Decoded<v1.IFindReply>];
   GetLock: [v1.IGetLockRequest, Decoded<v1.INamedLockState>];
   RecallLock: [v1.IRecallLock, Decoded<v1.ICommandResult>];
   DropIntents: [v1.IDropIntents, Decoded<v1.ICommandResult>];

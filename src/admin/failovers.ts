@@ -51,5 +51,8 @@ export function failoverRow(record: Decoded<v1.IFailoverRecord>) {
     revision: record.revision,
     keys: record.keys,
     formerOwners: record.from.split(",").filter(Boolean),
+    requestedBy: record.requestedBy,
+    key: record.key,
+    handlesClosed: record.handlesClosed,
   };
 }

@@ -5,7 +5,10 @@ import { keyEndMs } from "../wire/key-end.js";
 export type KeyRow = ReturnType<typeof keyRow>;
 
 /** A resume key as `holdfast keys` and the console show it, without its state. */
-export function keyRow(key: Decoded<v1.IResumeKeyRecord>, page: Decoded<v1.IListKeysReply>) {
+export function keyRow(
+  key: Decoded<v1.IResumeKeyRecord>,
+  page: Pick<Decoded<v1.IListKeysReply>, "owners" | "clusterTimeMs">,
+) {
   const owner = page.owners.find(({ name }) => name === key.owner);
   const isOwned = owner?.status === v1.NodeStatus.NODE_UP && owner.incarnation === key.ownerIncarnation;
   const endMs = keyEndMs(key);

@@ -1,5 +1,4 @@
 /** What the commands and the console read from the records of sessions and locks. */
-import { domainClientOf } from "../wire/domain-client.js";
 import type { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
 
@@ -12,12 +11,6 @@ export function protocolOf(session: v1.ISessionRecord | undefined): "SMB" | "NFS
   if (session?.posix) return isProposed ? "NFS" : "gRPC";
   if (session?.clientName?.startsWith(WEBDAV_CLIENT)) return "WebDAV";
   return isProposed && !session?.singleCalls ? "SMB" : "gRPC";
-}
-
-/** Who has opened a handle. All users of an NFS client share its session. */
-export function userOf({ uid }: v1.IHandleRecord, session: v1.ISessionRecord | undefined): string {
-  if (typeof uid === "number") return `uid:${uid}`;
-  return domainClientOf(session)?.user ?? (session?.principal ?? "").replace(/^(user|sid):/, "");
 }
 
 /** A byte-range lock. Only a POSIX lock has an owner. */

@@ -93,6 +93,20 @@ export async function dependentsOf(cluster: AskedCluster, user: string): Promise
   });
 }
 
+/** Which clients a change would take which open files from. Throws if the change would be rejected. */
+export async function harmsOfShareChange(
+  cluster: AskedCluster,
+  { action, name, settings, labels = {} }: ShareChange,
+): Promise<string[]> {
+  if (action === "add") return [];
+  const request = { name, action, settings: JSON.stringify(settings), checkOnly: true, listHarms: true };
+  try {
+    return (await askAny(cluster, "ChangeShare", request)).harms;
+  } catch (error) {
+    throw labelled(HoldfastError.from(error), labels);
+  }
+}
+
 /** Every node that responds must accept the change before it is made. Returns the nodes that have not followed after `waitMs`. */
 export async function applyShareChange(
   given: AskedCluster,

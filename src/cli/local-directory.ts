@@ -37,7 +37,11 @@ export function prepareDirectory(
         join(data, USERS_FILE),
         DEMO_USER,
       );
-      writeFileSync(node.config, config + stringify({ shareRoots: [join(data, SHARE_ROOT)] }));
+      writeFileSync(
+        node.config,
+        config +
+          stringify({ shareRoots: [join(data, SHARE_ROOT)], audit: { file: join(node.data, "audit") } }),
+      );
     }
   } catch (error) {
     throw new HoldfastError(

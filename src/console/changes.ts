@@ -1,25 +1,33 @@
 import type { Decoded } from "../wire/decoded.js";
 import type { v1 } from "../wire/index.js";
-import { userOf } from "../admin/records.js";
+import { clientOf } from "../wire/handle-user.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { type AskedCluster, askAny, askInTurn, REPEAT_AFTER_MS } from "../admin/ask.js";
 import { count, duration, hex } from "../wire/format.js";
 import { list } from "./headline.js";
+import { keyPlan, lockPlan, transferLock } from "./locks-and-keys.js";
 import type { Change, Plan } from "./picture.js";
+
+const FILES_NAMED = 3;
 
 /** What a change would do now. */
 export function plan(context: AskedCluster, change: Change): Promise<Plan> {
   return CHANGES[kindOf(change)].plan(context, change);
 }
 
-/** Does it, if the world is still the one that the plan was made for; `person` stands in the record. */
-export async function carryOut(context: AskedCluster, change: Change, person: string): Promise<void> {
-  await CHANGES[kindOf(change)].run(context, change, person);
+/**
+ * Does it, if the world is still the one that the plan was made for; `person` stands in the record. Resolves with what the
+ * audit log is to name besides the target.
+ */
+export async function carryOut(context: AskedCluster, change: Change, person: string): Promise<Details> {
+  return (await CHANGES[kindOf(change)].run(context, change, person)) ?? {};
 }
+
+type Details = Readonly<Record<string, string>>;
 
 interface Kind {
   plan(context: AskedCluster, change: Change): Promise<Plan>;
-  run(context: AskedCluster, change: Change, requestedBy: string): Promise<unknown>;
+  run(context: AskedCluster, change: Change, requestedBy: string): Promise<Details | void>;
 }
 
 const CHANGES: Record<Change["kind"], Kind> = {
@@ -27,12 +35,19 @@ const CHANGES: Record<Change["kind"], Kind> = {
     async plan(context, { target }) {
       const made = await askAny(context, "PlanTransfer", moveOf(target));
       const [item] = made.items;
+      const { handles, sessions } = await askAny(context, "ListHandles", {
+        filterSession: Number(target),
+        limit: FILES_NAMED + 1,
+      });
+      const [first] = handles;
+      const client = first === undefined ? "this client" : clientOf(first, sessions[0]);
+      const files = handles.map(({ share, path }, i) => (i === FILES_NAMED ? "more" : `${share}:/${path}`));
       return {
-        title: `Move this client to another node?`,
+        title: `Move ${client} to another node?`,
         facts: [
           ["From", item?.from ?? ""],
           ["To", item?.to ?? ""],
-          ["Moves", "all its open files and locks"],
+          ["Open files", files.length === 0 ? "none" : list(files)],
           [
             "Client pause",
             made.expectedFreezeMs ? `about ${duration(made.expectedFreezeMs)}` : "not measured yet",
@@ -40,7 +55,9 @@ const CHANGES: Record<Change["kind"], Kind> = {
           ...made.notes.map((note): [string, string] => ["Note", note]),
         ],
         blockers: made.blockers,
+        harms: made.harms,
         button: `Move it to ${item?.to ?? "another node"}`,
+        done: `The session of ${client} is being moved to ${item?.to}.`,
         hash: made.hash,
       };
     },
@@ -50,17 +67,16 @@ const CHANGES: Record<Change["kind"], Kind> = {
     async plan(context, { target }) {
       const made = await askAny(context, "PlanTransfer", drainOf(target));
       const items = made.items;
-      const { nodes } = await askAny(context, "ListNodes", { id: target });
-      if (nodes[0]?.foreign) return serverDrain(target, made);
+      const { nodes, extras } = await askAny(context, "ListNodes", { id: target });
+      if (nodes[0]?.foreign) return serverDrain(target, extras[0]?.keys ?? 0, made);
+      const sessions = items.length || (extras[0]?.sessions ?? 0);
       const to = [...new Set(items.map((item) => item.to))].filter((name) => name !== "").sort();
       return {
         title: `Drain ${target}?`,
         facts: [
           [
             "Moves",
-            items.length === 0
-              ? "nothing: it has no sessions"
-              : `${count(items.length, "session")}, to ${list(to)}`,
+            sessions === 0 ? "nothing: it has no sessions" : `${count(sessions, "session")}, to ${list(to)}`,
           ],
           [
             "Client pause",
@@ -69,7 +85,9 @@ const CHANGES: Record<Change["kind"], Kind> = {
           ["Afterwards", `${target} gets no new sessions until you uncordon it`],
         ],
         blockers: made.blockers,
+        harms: made.harms,
         button: items.length === 0 ? `Drain ${target}` : `Move ${count(items.length, "session")}`,
+        done: `The drain of ${target} has begun.`,
         hash: made.hash,
       };
     },
@@ -81,6 +99,7 @@ const CHANGES: Record<Change["kind"], Kind> = {
       facts: [["Afterwards", `${target} gets new sessions again; moved sessions do not move back`]],
       blockers: [],
       button: `Uncordon ${target}`,
+      done: `${target} is uncordoned.`,
       hash: "",
     }),
     async run(context, { target, reason }, requestedBy) {
@@ -98,9 +117,11 @@ const CHANGES: Record<Change["kind"], Kind> = {
       ],
       blockers: [],
       button: `Make ${target} the leader`,
+      done: `${target} is the leader.`,
       hash: "",
     }),
-    run: (context, { target, reason }) => askInTurn(context, "MoveLeader", { to: target, reason }),
+    run: async (context, { target, reason }) =>
+      void (await askInTurn(context, "MoveLeader", { to: target, reason })),
   },
   close: {
     async plan(context, { target }) {
@@ -112,9 +133,8 @@ const CHANGES: Record<Change["kind"], Kind> = {
         });
       const session = sessions.find(({ id }) => id === handle.sessionId);
       const locks = handle.locks.length;
-      const user = userOf(handle, session);
       return {
-        title: `Close this file of ${user || session?.clientName || "a client"}?`,
+        title: `Close this file of ${clientOf(handle, session)}?`,
         facts: [
           ["File", `${handle.share}:/${handle.path}`],
           ["Node", session?.owner ?? ""],
@@ -123,6 +143,7 @@ const CHANGES: Record<Change["kind"], Kind> = {
         ],
         blockers: [],
         button: "Close the file",
+        done: "The file is closed.",
         hash: hex(handle.id),
       };
     },
@@ -131,12 +152,33 @@ const CHANGES: Record<Change["kind"], Kind> = {
       const request = { handleId, reason, requestedBy };
       const result = await askInTurn(context, "CloseHandle", request);
       if (result.error) throw HoldfastError.fromDetail(result.error);
+      const { handle } = result;
+      return handle ? { file: `${handle.share}:/${handle.path}`, of: handle.principal } : {};
     },
   },
+  "transfer-key": keyTransfer(false),
+  "force-key": keyTransfer(true),
+  "transfer-lock": lockTransfer(false),
+  "force-lock": lockTransfer(true),
 };
 
-function serverDrain(server: string, { items, blockers, hash }: Decoded<v1.ITransferPlan>): Plan {
-  const keys = items[0]?.keys ?? 0;
+function keyTransfer(force: boolean): Kind {
+  const of = (key: string) => ({ key, force });
+  return {
+    plan: async (context, { target }) =>
+      keyPlan(target, force, await askAny(context, "PlanTransfer", of(target))),
+    run: transfer(of),
+  };
+}
+
+function lockTransfer(force: boolean): Kind {
+  return {
+    plan: (context, { target }) => lockPlan(context, target, force),
+    run: (context, change, requestedBy) => transferLock(context, change, force, requestedBy),
+  };
+}
+
+function serverDrain(server: string, keys: number, { blockers, hash }: Decoded<v1.ITransferPlan>): Plan {
   return {
     title: `Drain ${server}?`,
     facts: [
@@ -148,6 +190,7 @@ function serverDrain(server: string, { items, blockers, hash }: Decoded<v1.ITran
     ],
     blockers,
     button: keys === 0 ? `Drain ${server}` : `Move ${count(keys, "key")}`,
+    done: `The drain of ${server} has begun.`,
     hash,
   };
 }
@@ -166,8 +209,8 @@ function moveOf(session: string): v1.ITransferRequest {
 }
 
 function transfer(of: (target: string) => v1.ITransferRequest): Kind["run"] {
-  return (context, { target, reason, hash, id }, requestedBy) => {
+  return async (context, { target, reason, hash, id }, requestedBy) => {
     const request = { ...of(target), planHash: hash, reason, requestedBy, operationId: id };
-    return askInTurn(context, "Transfer", request, REPEAT_AFTER_MS);
+    await askInTurn(context, "Transfer", request, REPEAT_AFTER_MS);
   };
 }

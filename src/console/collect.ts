@@ -6,7 +6,7 @@ import { failoverRow } from "../admin/failovers.js";
 import { eventsOfAll } from "../admin/read-events.js";
 import { type EventRow, merge } from "../admin/merge-events.js";
 import { hex, num } from "../wire/format.js";
-import { clusterHealth, linesOnce } from "../admin/cluster-health.js";
+import { clusterHealth, hasFileNodes, linesOnce } from "../admin/cluster-health.js";
 import type { StatusRow } from "../admin/status.js";
 import { heldBy, virtualIpOf } from "../admin/virtual-ip.js";
 import { headlineOf } from "./headline.js";
@@ -20,6 +20,8 @@ const MOVES_SHOWN = 8;
 const EVENTS_MAX = 2_000;
 /** Longest wait for a response of one look. */
 const RESPONSE_TIMEOUT_MS = 2_000;
+/** Longest wait for a quorum that the responding nodes cannot have among themselves. */
+const MINORITY_MS = 500;
 /** Between two readings of the events when nothing seems to have happened. */
 const EVENTS_EVERY_MS = 30_000;
 /** A move whose clients are not back after so long is over: they have gone for good. */
@@ -35,6 +37,7 @@ export class Collector {
   private eventsAtMs = -Infinity;
   private eventsFor = "";
   private forbidden = "";
+  private hasFiles = true;
   /** Since when clients wait for which the nodes know no beginning. */
   private readonly waitingSince = new Map<string, number>();
 
@@ -42,7 +45,8 @@ export class Collector {
 
   async picture(): Promise<Picture> {
     const { context } = this;
-    const { rows: responses, quorum, conditions } = await clusterHealth(context);
+    const health = await clusterHealth(context, MINORITY_MS);
+    const { rows: responses, quorum, conditions } = health;
     const rows = responses.filter(({ node }) => node !== "");
     const reachable = rows.filter(({ error }) => error === null).map(({ address }) => address);
     const asked = within({ ...context, endpoints: reachable }, RESPONSE_TIMEOUT_MS);
@@ -52,13 +56,16 @@ export class Collector {
       reachable.length === 0 ? none : askAny(asked, "ListNodes", ask).catch(() => none),
       reachable.length === 0 ? none : askAny(asked, "ListFailovers", ask).catch(() => none),
       this.waits(asked),
-      this.readRights(asked),
+      quorum && this.readRights(asked),
     ]);
     const nodes = rows.map((row) => nodeView(row, listed));
     const records = [...failovers.failovers].reverse();
     const nowMs = Date.now();
     const recent = records.filter(({ wallTime }) => nowMs - Date.parse(wallTime) < HOUR_MS);
-    const moves = recent.slice(0, MOVES_SHOWN).map(moveView);
+    const servers = serverViews(listed);
+    const isServer = (from: string) => servers.some(({ name }) => name === from);
+    const moves = recent.slice(0, MOVES_SHOWN).map((record) => moveView(record, isServer(record.from)));
+    if (reachable.length > 0) this.hasFiles = hasFileNodes(health);
     const moving = recent
       .map(failoverRow)
       .find(({ awaited, when }) => awaited > 0 && nowMs - Date.parse(when) < IN_FLIGHT_MS);
@@ -70,6 +77,7 @@ export class Collector {
             to: moving.to,
             sessions: moving.awaited,
             failed: moving.kind === "failover",
+            isTransfer: moving.kind !== "drain",
           };
     await this.readEvents(asked, nodes, moves[0]?.id ?? "", nowMs);
     return {
@@ -78,7 +86,8 @@ export class Collector {
       ...headlineOf({
         nodes,
         quorum,
-        noNodeServes: conditions.some(({ code }) => code === "NO_NODE_SERVES"),
+        conditions,
+        hasFiles: this.hasFiles,
         waits: waits.length,
         moves,
         underWay: inFlight,
@@ -92,13 +101,14 @@ export class Collector {
       domains: rows.flatMap(({ node, domain }) => (domain === null ? [] : [{ node, ...domain }])),
       waits,
       moves,
-      servers: serverViews(listed),
+      servers,
       lanes: lanes(
         nodes.map(({ name, state, leads, upMs }) => ({ name, up: state !== "down", leads, upMs })),
         this.events,
         nowMs,
       ),
       quorum,
+      hasFiles: this.hasFiles,
       forbidden: this.forbidden,
     };
   }

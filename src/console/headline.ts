@@ -1,3 +1,4 @@
+import type { ConditionCode } from "../wire/conditions.js";
 import { count } from "../wire/format.js";
 import type { MoveView, NodeView } from "./picture.js";
 
@@ -5,7 +6,10 @@ import type { MoveView, NodeView } from "./picture.js";
 export interface Situation {
   readonly nodes: readonly NodeView[];
   readonly quorum: boolean;
-  readonly noNodeServes?: boolean;
+  /** The worst first. */
+  readonly conditions?: readonly { readonly code: string; readonly text: string }[];
+  /** False for coordinators alone. */
+  readonly hasFiles?: boolean;
   readonly waits: number;
   /** Why the first node does not answer: a certificate may be missing. */
   readonly silence?: string;
@@ -15,6 +19,8 @@ export interface Situation {
   readonly underWay: {
     /** Its node did not mean to give them away. */
     readonly failed: boolean;
+    /** Only some of the node's sessions move. */
+    readonly isTransfer?: boolean;
     readonly from: string;
     readonly to: readonly string[];
     readonly sessions: number;
@@ -36,14 +42,20 @@ export function headlineOf(situation: Situation): { readonly headline: string; r
       headline: down.length === 0 ? "The nodes are electing a leader." : `Only ${list(up)} ${is(up)} up.`,
       lead: `No quorum: files cannot be opened or changed until ${down.length === 0 ? "a leader is elected" : `${list(down, "or")} returns`}.`,
     };
-  if (situation.noNodeServes)
+  const found = (wanted: ConditionCode) => situation.conditions?.find(({ code }) => code === wanted);
+  if (found("NO_NODE_SERVES"))
     return { headline: "No node serves files.", lead: "Clients wait. Each node's reason is below." };
+  if (found("NO_NODE_ACCEPTS_SESSIONS"))
+    return {
+      headline: "No node accepts sessions.",
+      lead: "Programs cannot connect until you uncordon a node.",
+    };
   const away = underWay !== null && down.includes(underWay.from);
   // Where a node that failed is back, clients that have not come yet have nothing to do.
   if (underWay !== null && (away || !underWay.failed)) {
     const { from, to, sessions } = underWay;
     return {
-      headline: `${from} ${away ? "stopped responding" : "is being drained"}.`,
+      headline: `${from} ${away ? "stopped responding" : underWay.isTransfer ? "transfers sessions" : "is being drained"}.`,
       lead: `${list(to)} ${to.length === 1 ? "takes" : "take"} over ${count(sessions, "session")}.`,
     };
   }
@@ -57,6 +69,8 @@ export function headlineOf(situation: Situation): { readonly headline: string; r
     const went = move === undefined ? "" : ` ${move.where}`;
     return { headline: `${list(down)} ${is(down)} down.${went}`, lead: next };
   }
+  const orphans = found("KEYS_WITHOUT_SERVER");
+  if (orphans) return { headline: "Resume keys have no server.", lead: `Clients wait: ${orphans.text}.` };
   const troubled = nodes.filter(({ problem }) => problem !== "");
   const all = nodes.length === 1 ? `${nodes[0]?.name} is up.` : `All ${words(nodes.length)} nodes are up.`;
   if (troubled.length > 0)
@@ -70,9 +84,11 @@ export function headlineOf(situation: Situation): { readonly headline: string; r
     situation.waits === 0
       ? "No client is blocked."
       : `${count(situation.waits, "client")} ${situation.waits === 1 ? "is" : "are"} blocked.`;
+  const load =
+    situation.hasFiles === false ? "" : `${count(sessions, "session")} with ${count(files, "open file")}.`;
   return {
     headline: all,
-    lead: `${count(sessions, "session")} with ${count(files, "open file")}. ${waiting} ${nodes.length > 2 ? next : ""}`.trim(),
+    lead: `${load} ${waiting} ${nodes.length > 2 ? next : ""}`.trim(),
   };
 }
 

@@ -14,26 +14,40 @@ const WHAT: Record<string, string> = {
 /** The cause of a node that took its leave: the record is of the same kind as that of one that died. */
 const LEFT = "orderly stop";
 
-/** A record of a takeover or of a planned move, for people. */
-export function moveView(record: Decoded<v1.IFailoverRecord>): MoveView {
-  const [moved, noun] = record.keys > 0 ? [record.keys, "resume key"] : [record.sessions, "session"];
+/** A record of a takeover or of a planned move, for people. `isOfServer`: the former owner is a foreign file server. */
+export function moveView(record: Decoded<v1.IFailoverRecord>, isOfServer = false): MoveView {
   const row = failoverRow(record);
-  const [they, their] = row.formerOwners.length > 1 ? ["They", "Their"] : ["It", "Its"];
+  const noun = isOfServer || row.keys > 0 ? "resume key" : "session";
   const what = record.cause === LEFT ? "was stopped" : WHAT[record.kind];
   return {
     id: String(record.id),
     atMs: Date.parse(record.wallTime) || 0,
     from: row.formerOwners,
-    what: `${list(row.formerOwners)} ${what ?? `transferred ${noun}s`}`,
-    where:
-      moved === 0
-        ? `${they} had no sessions.`
-        : `${their} ${count(moved, noun)} moved to ${list(record.to)}.`,
-    cause: [record.cause, record.reason].filter(Boolean).join(": "),
+    what: `${row.from === "" ? "A node" : list(row.formerOwners)} ${what ?? `transferred ${noun}s`}`,
+    where: [whereTo(row, noun), ...losses(row)].join(" "),
+    cause: [row.cause.replace(/^operator/, (word) => userIn(row.requestedBy) || word), row.reason]
+      .filter(Boolean)
+      .join(": "),
     pauseMs: row.pauseMs,
     pause: pauseText(row),
     phases: phasesOf(row),
   };
+}
+
+const userIn = (principal: string) => principal.replace(/^user:/, "");
+
+function whereTo({ formerOwners, sessions, keys, key, to }: FailoverRow, noun: string): string {
+  const [they, their] = formerOwners.length > 1 ? ["They", "Their"] : ["It", "Its"];
+  // Without a peer, a server's keys stay where they are.
+  if (keys + sessions === 0) return noun === "session" ? `${they} had no sessions.` : "No resume key moved.";
+  return `${their} ${key === "" ? count(keys || sessions, noun) : `resume key ${key}`} moved to ${list(to)}.`;
+}
+
+function losses({ lost, handlesClosed }: FailoverRow): string[] {
+  return [
+    ...(lost > 0 ? [`${count(lost, "session")} expired, with all handles and locks.`] : []),
+    ...(handlesClosed > 0 ? [`That closed ${count(handlesClosed, "non-persistent handle")}.`] : []),
+  ];
 }
 
 function phasesOf(row: FailoverRow): Phase[] {

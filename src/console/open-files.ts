@@ -1,7 +1,8 @@
 import type { Decoded } from "../wire/decoded.js";
 import type { v1 } from "../wire/index.js";
 import { type AskedCluster, askAny } from "../admin/ask.js";
-import { isAdvisory, isToEnd, protocolOf, type ShownLock, userOf, WEBDAV_CLIENT } from "../admin/records.js";
+import { isAdvisory, isToEnd, protocolOf, type ShownLock, WEBDAV_CLIENT } from "../admin/records.js";
+import { userOf } from "../wire/handle-user.js";
 import { sidOfPrincipal } from "../auth/identity.js";
 import { domainClientOf } from "../wire/domain-client.js";
 import { hex } from "../wire/format.js";
@@ -29,7 +30,7 @@ interface Kept {
 
 /** Which part of the list is wanted. */
 export interface Wanted {
-  /** In path, user, client or protocol. */
+  /** In path, user, client, protocol or node. */
   readonly word: string;
   /** The number of its first row. */
   readonly from: number;
@@ -173,7 +174,11 @@ export function viewOf(
     node: session?.owner ?? "",
     sinceMs: Math.max(0, nowMs - handle.openedMs),
   };
-  return { view, openedMs: handle.openedMs, words: `${file} ${who} ${from} ${view.protocol}`.toLowerCase() };
+  return {
+    view,
+    openedMs: handle.openedMs,
+    words: `${file} ${who} ${from} ${view.protocol} ${view.node}`.toLowerCase(),
+  };
 }
 
 function shareModeText(mode: Decoded<v1.IShareMode> | null | undefined): string {

@@ -22,6 +22,8 @@ export interface Picture {
   readonly lanes: readonly Lane[];
   /** False: nothing can be changed. */
   readonly quorum: boolean;
+  /** False for a cluster of coordinators alone. */
+  readonly hasFiles: boolean;
   /** Why the viewer may not change the cluster; empty for an operator. */
   readonly forbidden: string;
 }
@@ -125,6 +127,8 @@ export interface ShareChange extends Partial<PermissionsView> {
   readonly settings: string;
   /** With "add": what is done if the directory does not exist. Otherwise the share is rejected. */
   readonly ifMissing?: "create" | "";
+  /** What is done if the change would harm clients. "ask": nothing but to return the harms. */
+  readonly ifHarmful?: "ask" | "";
 }
 
 /** The share roots, or the directories in one directory below them. */
@@ -144,6 +148,8 @@ export interface DirectoryView {
 
 export interface ShareChanged {
   readonly warnings: readonly string[];
+  /** If present, nothing was changed. */
+  readonly harms?: readonly string[];
 }
 
 /** The domain as one node uses it; see `DomainState`. */
@@ -241,6 +247,45 @@ export interface OpenFilesPage {
   readonly whole: boolean;
 }
 
+/** The first of the named locks and resume keys that a search has found, and how many there are. */
+export interface LocksAndKeys {
+  readonly locks: readonly LockView[];
+  readonly locksFound: number;
+  readonly keys: readonly KeyView[];
+  readonly keysFound: number;
+}
+
+export interface LockView {
+  /** As `holdfast transfer --lock` takes it. */
+  readonly name: string;
+  /** The first of each, and how many there are. */
+  readonly holders: readonly PartyView[];
+  readonly holderCount: number;
+  readonly waiters: readonly PartyView[];
+  readonly waiterCount: number;
+}
+
+export interface PartyView {
+  readonly who: string;
+  readonly value: string;
+  readonly token: number;
+  readonly tags: readonly string[];
+}
+
+export interface KeyView {
+  readonly name: string;
+  readonly owner: string;
+  readonly group: string;
+  readonly isOrphaned: boolean;
+  readonly epoch: number;
+  /** The beginning of its state if that is text, or else its size. */
+  readonly value: string;
+  /** The server that has asked the owner for it; empty if none has. */
+  readonly wantedBy: string;
+  /** `unresolved`: why its owner could not settle it; empty while it runs. */
+  readonly effect: { readonly intent: string; readonly unresolved: string } | null;
+}
+
 /** An entry of a directory. */
 export interface EntryView {
   readonly name: string;
@@ -330,15 +375,26 @@ export interface Plan {
   readonly facts: readonly (readonly [string, string])[];
   /** If there are any, the change is not offered. */
   readonly blockers: readonly string[];
+  /** What clients lose by it, and which. */
+  readonly harms?: readonly string[];
+  readonly needsReason?: boolean;
   /** What the button says. */
   readonly button: string;
+  /** What the page says once the change is accepted. */
+  readonly done: string;
   /** Identifies the state for which the plan holds. */
   readonly hash: string;
 }
 
 export interface Change {
-  readonly kind: "drain" | "take-back" | "lead" | "move" | "close";
-  /** A node's name, a session's number or a handle's id. */
+  readonly kind:
+    | "drain"
+    | "take-back"
+    | "lead"
+    | "move"
+    | "close"
+    | `${"transfer" | "force"}-${"key" | "lock"}`;
+  /** The name of a node, a key or a lock, a session's number or a handle's id. */
   readonly target: string;
   readonly reason: string;
   /** From the plan that was shown. */

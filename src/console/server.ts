@@ -17,6 +17,7 @@ import { carryOut, plan } from "./changes.js";
 import { Collector, consolesOf } from "./collect.js";
 import { type Entry, reject, setPolicy, type Visitor } from "./entry.js";
 import { aclOf, versionsOf } from "./file-details.js";
+import { findLocksAndKeys } from "./locks-and-keys.js";
 import { OpenFiles } from "./open-files.js";
 import { OperatorFiles } from "./operator-files.js";
 import type { Change, Picture, ShareChange, TreeChanged, UserChange, WalkLine } from "./picture.js";
@@ -42,6 +43,7 @@ const SCRIPTS = [
   "live",
   "cluster",
   "open",
+  "locks",
   "shares",
   "share-form",
   "servers",
@@ -70,6 +72,17 @@ export interface ConsoleParts {
 }
 
 type Route = keyof typeof CONSOLE_ROUTES;
+
+/** These read one node's local state. */
+const WITHOUT_QUORUM: readonly Route[] = [
+  "GET /",
+  "GET /live",
+  "GET /pass",
+  "GET /open-files",
+  "GET /locks-and-keys",
+  "GET /space",
+  "GET /audit",
+];
 
 /** The console: a page, what it shows, and what it may change. All of it is asked of the cluster as any client would. */
 export class ConsoleServer {
@@ -132,6 +145,7 @@ export class ConsoleServer {
     const { audit } = this.parts;
     try {
       authorize(route, visitor);
+      if (!WITHOUT_QUORUM.includes(route)) requireMajority(this.latest);
       endWithLogin(response, visitor, route);
       await this.run(route, visitor, served, request, response);
       if (audit !== undefined) auditRequest(audit, served);
@@ -154,10 +168,13 @@ export class ConsoleServer {
     const asOperator = new OperatorFiles(context, () => this.parts.openSession(person, served.address, true));
     const path = url.searchParams.get("path") ?? "";
     // With modes, an operator's own account could not even remove a home that she has just made.
-    const withRights = async <T>(use: (session: Session) => Promise<T>) =>
-      visitor.credential === "password" && (await asOperator.hasModes(path))
-        ? asOperator.withTree(({ session }) => use(session))
-        : use(await files.connected());
+    const withRights = async <T>(use: (session: Session) => Promise<T>) => {
+      if (!(await asOperator.hasModes(path))) return use(await files.connected());
+      if (visitor.credential === "password") return asOperator.withTree(({ session }) => use(session));
+      return use(await files.connected()).catch((error: unknown) => {
+        throw HoldfastError.from(error).code === ErrorCode.ACCESS_DENIED ? needsPassword() : error;
+      });
+    };
     switch (route) {
       case "GET /": {
         const part = this.page.get(url.pathname);
@@ -176,6 +193,8 @@ export class ConsoleServer {
         const wanted = { word, from: number("from"), upTo: number("upTo") };
         return json(response, await this.open.page(wanted, this.latest?.waits ?? [], files.names));
       }
+      case "GET /locks-and-keys":
+        return json(response, await findLocksAndKeys(context, url.searchParams.get("word") ?? ""));
       case "GET /folder":
         return json(response, await ((await asOperator.hasModes(path)) ? asOperator : files).list(path));
       case "GET /acl":
@@ -225,7 +244,7 @@ export class ConsoleServer {
       case "POST /change": {
         const change = await changeOf(request);
         served.details = { kind: change.kind, target: change.target, reason: change.reason };
-        await carryOut(context, change, person);
+        served.details = { ...served.details, ...(await carryOut(context, change, person)) };
         this.open.outdated();
         return json(response, {});
       }
@@ -251,14 +270,16 @@ export class ConsoleServer {
         // A list of users that is cut short would be another list.
         const change = (await fieldsOf(
           request,
-          ["action", "name", "settings", "ifMissing", ...PERMISSIONS],
+          ["action", "name", "settings", "ifMissing", "ifHarmful", ...PERMISSIONS],
           Infinity,
         )) as ShareChange;
         served.details = { kind: `share ${change.action}`, target: change.name, settings: change.settings };
-        return json(response, await changeShare(context, change, asOperator));
+        const changed = await changeShare(context, change, asOperator);
+        if (changed.harms) served.details = { ...served.details, checkOnly: "true" };
+        return json(response, changed);
       }
       case "GET /audit":
-        return json(response, await recentAudit(context, files.names));
+        return json(response, await recentAudit(context, files.names, url.searchParams.get("word") ?? ""));
     }
   }
 
@@ -287,6 +308,8 @@ export class ConsoleServer {
       await next;
     }
     this.looking = false;
+    // The next page must not take it for the present.
+    this.latest = null;
   }
 
   private send(kind: string, value: object): void {
@@ -303,9 +326,22 @@ function isRoute(route: string): route is Route {
 function authorize(route: Route, { credential }: Visitor): void {
   const admitted: readonly Credential[] = CONSOLE_ROUTES[route];
   if (admitted.includes(credential)) return;
-  throw new HoldfastError(ErrorCode.PERMISSION_DENIED, `${route} requires a password, not an access token`, {
-    next: "sign in at this node's own console",
+  throw needsPassword();
+}
+
+function needsPassword(): HoldfastError {
+  const text = "this needs your password, which the browser gives only to the node at which you signed in";
+  return new HoldfastError(ErrorCode.PERMISSION_DENIED, text, {
+    next: "follow the link Sign in at the top of the page",
   });
+}
+
+/** A request outlasts an election, but it would wait in vain while the majority is down. */
+function requireMajority(picture: Picture | null): void {
+  if (picture === null || picture.quorum) return;
+  const down = picture.nodes.filter(({ state }) => state === "down");
+  if (2 * down.length >= picture.nodes.length)
+    throw new HoldfastError(ErrorCode.NO_QUORUM, `${picture.headline} ${picture.lead}`);
 }
 
 /** A transfer that has begun may outlast its pass; the live picture, which has no end, may not. */

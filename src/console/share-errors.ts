@@ -33,10 +33,10 @@ export function inFormWords(thrown: unknown, settings: Readonly<Record<string, u
   if (/^the NFS export to \S+ has no account/.test(reason))
     return told("NFS exports by uid need POSIX modes", "turn those on, or choose an account");
   if (/^share [^:]* exists already$/.test(message)) return told(`Name: ${message}`, "choose another");
-  if (/^share [^:]* has open files$/.test(message))
+  if (/^share [^:]* has open files/.test(message))
     return told(
       message,
-      "close them under Open files, or change its Users to an empty list, which closes them all",
+      "close them under Open files, or change both its Users and its Writers to empty lists, which closes them all",
     );
   if (isMissing(thrown)) return told(`Directory: ${reason}`, "correct it, or have it created");
   if (reason.startsWith("/")) return told(`Directory: ${reason}`);

@@ -1,5 +1,5 @@
 import { type AskedCluster, askAny, askEach, askInTurn, within } from "../admin/ask.js";
-import { applyShareChange, settingOf, shareValue } from "../admin/shares.js";
+import { applyShareChange, harmsOfShareChange, settingOf, shareValue } from "../admin/shares.js";
 import type { StatusRow } from "../admin/status.js";
 import { modesWarnings } from "../admin/tree/modes-warnings.js";
 import { changePermissions } from "../admin/tree/permissions.js";
@@ -124,7 +124,7 @@ export async function listSpace(cluster: AskedCluster): Promise<SpaceView[]> {
 /** Does what `holdfast shares` does. */
 export async function changeShare(
   cluster: AskedCluster,
-  { action, name, settings, ifMissing, owner = "", group = "", mode = "" }: ShareChange,
+  { action, name, settings, ifMissing, ifHarmful, owner = "", group = "", mode = "" }: ShareChange,
   files: OperatorFiles,
 ): Promise<ShareChanged> {
   const fields = Object.fromEntries(
@@ -147,6 +147,8 @@ export async function changeShare(
     return apply();
   };
   try {
+    const harms = ifHarmful === "ask" ? await harmsOfShareChange(cluster, change) : [];
+    if (harms.length > 0) return { warnings, harms };
     const lagging = await apply().catch(createAndApply);
     if (lagging.length > 0) warnings.push(`not in effect yet at ${lagging.join(", ")}`);
     const setRoot = async (tree: OperatorTree) => {

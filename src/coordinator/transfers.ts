@@ -112,8 +112,10 @@ export class Transfers {
     this.#checkExpectations(request, plan);
     if (request.force) await this.#cancelOthers(plan, request);
     if (request.drain && request.node) await this.#schedule(request.node, request);
+    const namesNode = request.drain && supports(this.#replica.state.cluster(), "operationDetails");
     const result = await this.#propose({
       beginOperation: {
+        ...(namesNode && { drainedNode: request.node ?? "" }),
         operation: {
           id: request.operationId || this.#newId(),
           kind: request.drain ? "drain" : "transfer",

@@ -1,6 +1,6 @@
 import { createReadStream } from "node:fs";
 import { stat } from "node:fs/promises";
-import { text } from "node:stream/consumers";
+import { buffer } from "node:stream/consumers";
 import { type Audit, type AuditEntry, entryBelow } from "../runtime/audit.js";
 import type { Clock, Log, PromMeter } from "../runtime/index.js";
 import { LogSink, STDOUT } from "../runtime/log-sink.js";
@@ -22,7 +22,7 @@ const AUDIT_REJECTIONS_MAX = 6_000;
 /** Lines of one tree that are buffered at a time, so that a tree of any size fits. */
 const TREE_LINES = 256;
 
-/** The most that `recent` reads and returns. */
+/** The most that `recent` reads at a time, and returns. */
 const RECENT_BYTES = 256 * 1024;
 const RECENT_LINES = 200;
 
@@ -100,8 +100,8 @@ export class AuditLog implements Audit {
     this.sink.write(this.file === STDOUT ? printableJson(line) : line, AUDIT_BUFFER_BYTES_MAX, this.dropped);
   }
 
-  /** The last whole lines of the file, oldest first. */
-  async recent(): Promise<string[]> {
+  /** The last whole lines of the file, oldest first. With `words`: the last of those that contain one, in any case. */
+  async recent(words: readonly string[] = []): Promise<string[]> {
     if (this.file === STDOUT)
       throw new HoldfastError(
         ErrorCode.PRECONDITION_FAILED,
@@ -112,12 +112,14 @@ export class AuditLog implements Audit {
       const found = await stat(this.file);
       // Reading a pipe would take the lines from its collector.
       if (!found.isFile()) throw new Error("it is not a regular file");
-      const start = Math.max(0, found.size - RECENT_BYTES);
-      const tail = await text(createReadStream(this.file, { start, end: start + RECENT_BYTES - 1 }));
-      return tail
-        .split("\n")
-        .slice(start === 0 ? 0 : 1, -1)
-        .slice(-RECENT_LINES);
+      const wanted = words.map((word) => word.toLowerCase());
+      const lines: string[] = [];
+      let bytes = 0;
+      for await (const line of linesBackwards(this.file, found.size, wanted)) {
+        bytes += Buffer.byteLength(line) + 1;
+        if (bytes > RECENT_BYTES || lines.push(line) === RECENT_LINES) break;
+      }
+      return lines.reverse();
     } catch (error) {
       const message = `the audit log ${this.file} cannot be read: ${(error as Error).message}`;
       throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, message, {
@@ -142,6 +144,23 @@ export class AuditLog implements Audit {
     await Promise.all(this.trees);
     await this.sink.flush();
     if (this.sink !== this.parts.stdout) this.sink.close();
+  }
+}
+
+/** The whole lines that end before `size` and contain one of the words, the last first. Without words: all. */
+async function* linesBackwards(file: string, size: number, words: readonly string[]): AsyncIterable<string> {
+  const matches = (text: string) => {
+    const lower = text.toLowerCase();
+    return words.length === 0 || words.some((word) => lower.includes(word));
+  };
+  for (let end = size; end > 0; ) {
+    const start = Math.max(0, end - RECENT_BYTES);
+    const piece = await buffer(createReadStream(file, { start, end: end - 1 }));
+    // The line in which the piece begins ends the next one.
+    const first = start === 0 ? 0 : piece.indexOf("\n") + 1;
+    const text = piece.toString("utf8", first);
+    if (matches(text)) yield* text.split("\n").slice(0, -1).reverse().filter(matches);
+    end = start + first < end ? start + first : start;
   }
 }
 

@@ -287,7 +287,7 @@ async function assemble(
     usedNumbers: () => storage.metPeers(),
     rejectedOpens: () => roles.rejectedOpens(),
     shareSpace: () => roles.shareSpace(),
-    recentAudit: () => audit?.recent(),
+    recentAudit: (words: readonly string[]) => audit?.recent(words),
   };
   const handlers = {
     ...adminHandlers(admin),

@@ -1,7 +1,7 @@
 import { statSync } from "node:fs";
 import { readFile, stat } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
-import { exposuresOf } from "../access/exposure.js";
+import { Exposure, exposuresOf } from "../access/exposure.js";
 import { type Accounts, ClusterAccounts } from "../auth/accounts.js";
 import type { HostIds } from "../auth/host/host-ids.js";
 import type { Identity } from "../auth/identity.js";
@@ -265,6 +265,11 @@ export class Rights {
       ...unappliedShareSettings(this.written.shares, this.running.shares, this.records, this.host),
       ...changedSettings(this.running, this.written),
     ];
+  }
+
+  /** From where a share with these settings could be reached. */
+  exposureOf(share: Share): Exposure {
+    return new Exposure(share, (account) => principalOfAccount(account, this.findUser));
   }
 
   /** Judges NFS exports by the users that there are now. */

@@ -177,6 +177,8 @@ const FEATURES = {
 
   /** A named lock is a record of the state, and has no file. */
   locksByName: 14,
+  /** An operation counts the handles that it closes, and the record of a drain that moves nothing names its node. */
+  operationDetails: 14,
   /** The log stores the rejection of a call as its response. */
   storedRejections: 14,
   /** Times and the read-only attribute change in one step, also by path. */

@@ -116,6 +116,11 @@ export class View {
     for (const row of this.store.sessions.byId.get(id)?.handles ?? []) yield row.toRecord();
   }
 
+  /** How many of them are not persistent, so that a move closes them. */
+  fragileHandleCountOf(session: number): number {
+    return this.store.sessions.byId.get(session)?.fragile ?? 0;
+  }
+
   /** Their ids alone, a character for each byte: for looking for a few among many. */
   *handleIdsOfSession(id: number): Iterable<Id> {
     for (const row of this.store.sessions.byId.get(id)?.handles ?? []) yield row.id;

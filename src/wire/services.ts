@@ -98,6 +98,7 @@ export const services = {
     ListOperations: [v1.ListRecordsRequest, v1.ListOperationsReply],
     PlanTransfer: [v1.TransferRequest, v1.TransferPlan],
     Transfer: [v1.TransferRequest, v1.OperationRecord],
+    FindLocksAndKeys: [v1.FindRequest, v1.FindReply],
     GetLock: [v1.GetLockRequest, v1.NamedLockState],
     RecallLock: [v1.RecallLock, v1.CommandResult],
     CancelOperation: [v1.OperationRequest, v1.OperationRecord],

@@ -31,8 +31,14 @@ describe("groups of file servers with TLS and default settings", () => {
     opened.push(connectKeys({ nodes, tls: tlsOf(certificate), server: name, group, leaseMs: 30_000 }));
     return opened.at(-1) as ResumeKeys;
   };
-  const listed = async (certificate: string) =>
-    (await node.rpc<v1.IListKeysReply>("Admin/ListKeys", {}, certificate)).keys?.map(({ key }) => key);
+  const listed = async (certificate: string) => {
+    const { keys } = await node.rpc<v1.IListKeysReply>("Admin/ListKeys", {}, certificate);
+    const found = await node.rpc<v1.IFindReply>("Admin/FindLocksAndKeys", {}, certificate);
+    const names = keys?.map(({ key }) => key);
+    assert.deepEqual(new Set(found.keys?.map(({ key }) => key?.key)), new Set(names));
+    assert.equal(found.keysFound, names?.length);
+    return names;
+  };
 
   before(async () => {
     await node.start([]);

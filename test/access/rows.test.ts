@@ -47,7 +47,7 @@ describe("the authorization table", () => {
       Object.entries(rows).flatMap(([name, row]) => (who.includes(row as string) ? name : []));
     const ofClients = open(RPCS["holdfast.v1.Admin"] ?? {}, "anybody", "client");
     assert.deepEqual(
-      ofClients.filter((name) => !/^(Get|List|Plan|Explain)/.test(name) || /User/.test(name)),
+      ofClients.filter((name) => !/^(Get|Find|List|Plan|Explain)/.test(name) || /User/.test(name)),
       [],
     );
     assert.deepEqual(open(WEBDAV_METHODS, "anybody", "reader"), [

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { subjectOf } from "../../src/access/subject.js";
 import { View } from "../../src/access/views.js";
 import { listHandles } from "../../src/admin-server/lists.js";
-import { userOf } from "../../src/admin/records.js";
+import { userOf } from "../../src/wire/handle-user.js";
 import { HandleRow } from "../../src/state/tables/handle-row.js";
 import type { SessionRow } from "../../src/state/tables/sessions.js";
 import { v1 } from "../../src/wire/index.js";

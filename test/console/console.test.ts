@@ -69,6 +69,17 @@ describe("the console's sentence", () => {
     assert.equal(headlineOf({ ...calm, underWay: drained }).headline, "n3 is being drained.");
   });
 
+  it("says when clients are not served although all nodes are up", () => {
+    const said = (code: string) => headlineOf({ ...calm, conditions: [{ code, text: "" }] }).headline;
+    assert.equal(said("NO_NODE_ACCEPTS_SESSIONS"), "No node accepts sessions.");
+    assert.equal(said("KEYS_WITHOUT_SERVER"), "Resume keys have no server.");
+  });
+
+  it("takes no transfer for a drain", () => {
+    const underWay = { from: "n2", to: ["n1"], sessions: 1, failed: false, isTransfer: true };
+    assert.equal(headlineOf({ ...calm, underWay }).headline, "n2 transfers sessions.");
+  });
+
   it("says that nothing can be changed without a majority", () => {
     const { headline, lead } = headlineOf({
       ...calm,
@@ -87,6 +98,13 @@ describe("the console's moves", () => {
     assert.equal(move({ cause: "orderly stop" }).what, "n3 was stopped");
     const { what, where, pauseMs } = move({ cause: "lease lapsed", detectUs: 700_000 });
     assert.deepEqual([what, where, pauseMs], ["n3 failed", "Its 2 sessions moved to n1.", 700]);
+  });
+
+  it("tell of sessions that were lost, and say of a file server nothing about sessions", () => {
+    const record = { from: "n3", to: ["n1"], kind: "failover" };
+    const lost = moveView(new v1.FailoverRecord({ ...record, sessions: 1, sessionsLost: 1 }));
+    assert.equal(lost.where, "Its 1 session moved to n1. 1 session expired, with all handles and locks.");
+    assert.equal(moveView(new v1.FailoverRecord(record), true).where, "No resume key moved.");
   });
 
   it("have the pause of holdfast failovers, with the election", () => {
@@ -278,6 +296,23 @@ describe("the console's lanes", () => {
     ];
     assert.deepEqual(shape(events), ["up 13", "leads 8, away 5"]);
     assert.deepEqual(shape([], 3 * 60_000), ["up 3", "leads 3"]);
+  });
+
+  it("keep a dead leader's past, and end with a majority that has died without a word", () => {
+    const events = [
+      ...["n1", "n2", "n3"].map((node) => at(50, "node-up", node)),
+      { ...at(50, "leader-changed", "n2,n3"), text: "n1 leads in term 1" },
+      at(30, "node-down", "n1"),
+      { ...at(30, "leader-changed", "n2,n3"), text: "n2 leads in term 2" },
+      { ...at(10, "leader-lost", "n2"), seenBy: ["n2"] },
+    ];
+    const nodes = ["n1", "n2", "n3"].map((name) => ({ name, up: name === "n2", leads: false, upMs: null }));
+    assert.deepEqual(
+      lanes(nodes, events, nowMs).map(({ parts }) =>
+        parts.map(({ state, fromMs, toMs }) => `${state} ${(toMs - fromMs) / 60_000}`).join(", "),
+      ),
+      ["leads 20, away 30", "up 20, leads 20, up 10", "up 40, away 10"],
+    );
   });
 
   it("reach over the hour", () => {

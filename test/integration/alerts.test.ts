@@ -209,8 +209,9 @@ scrape_configs: [{ job_name: holdfast, static_configs: [{ targets: ${targets} }]
     );
     const all = readFileSync(`${RULES}alerts.yml`, "utf8").match(/(?<=alert: )\w+/g);
     // A note takes another release, or storage on these hosts, and a problem that returns takes ten minutes.
-    // `promtool test rules` raises their alerts.
-    assert.deepEqual([...raised, "HoldfastNote", "HoldfastProblemReturns"].sort(), all?.sort());
+    // `promtool test rules` raises their alerts, and that of cordoned nodes, whose metric conditions.test.ts checks.
+    const byPromtool = ["HoldfastNote", "HoldfastProblemReturns", "HoldfastNoNodeAcceptsSessions"];
+    assert.deepEqual([...raised, ...byPromtool].sort(), all?.sort());
   });
 
   it("stand beside a board on which every expression finds its figures", async () => {

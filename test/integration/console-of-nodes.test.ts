@@ -355,6 +355,8 @@ describe("a node's console", function () {
     });
 
     it("fetches files at the other node, and begins an upload again when that dies, too", async () => {
+      // Otherwise the page would return to its own node.
+      await page.route(`${addresses[0]}/pass`, (route) => route.abort());
       // It still runs if the test before has failed.
       if (!cluster.isRunning("n1")) cluster.startNode("n1");
       await cluster.untilReady();

@@ -280,7 +280,8 @@ describe("resume keys on three nodes", function () {
         "all nodes are well",
         WITHIN_MS,
         // The groups of earlier tests have left orphans, so the cluster as a whole is degraded.
-        async () => (await cluster.items<{ health: string }>("status")).every(({ health }) => health === "ok"),
+        async () =>
+          (await cluster.items<{ health: string }>("status")).every(({ health }) => health === "ok"),
       );
     }
   });

@@ -190,6 +190,9 @@ describe("a cluster with TLS", function () {
       ])
         assert.match(await cli(alice, ...args), /PERMISSION_DENIED/);
       for (const keys of [owner, peer, stranger]) await keys.leave();
+      // Without their servers, these keys would leave the cluster degraded.
+      for (const key of ["secret-name", "public-name"])
+        assert.match(await cli(operator, "keys", "remove", key, "--yes"), /removed 1 resume key/);
     } finally {
       network.close();
       for (const keys of opened) keys.close();

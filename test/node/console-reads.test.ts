@@ -37,6 +37,9 @@ describe("the recent lines of the audit log", () => {
       const long = ["a", "b", "c"].map((letter) => letter.repeat(100_000));
       writeFileSync(file, `${long.join("\n")}\n`);
       assert.deepEqual(await log.recent(), long.slice(1));
+      const reads = "open-read ä\n".repeat(100_000);
+      writeFileSync(file, `Drain n1\n${reads}cordon n2\n${"x".repeat(600_000)}\n${reads}drain, cut`);
+      assert.deepEqual(await log.recent(["dRAIN", "cordon"]), ["Drain n1", "cordon n2"]);
       rmSync(file);
       await assert.rejects(log.recent(), /the audit log .* cannot be read: ENOENT/);
     } finally {

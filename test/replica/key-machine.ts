@@ -147,6 +147,7 @@ export function keyMachine(): StateMachine & { readonly applied: number } {
     handleIdsOfSession: () => [],
     usesShare: () => false,
     openHandleCountOf: () => 0,
+    fragileHandleCountOf: () => 0,
     loadOf: () => ({ sessions: 0, handles: 0, keys: keys.size }),
     handlesOfFile: () => [],
     handlesBelow: () => [],

@@ -2,7 +2,7 @@ import { askAny } from "../../admin/ask.js";
 import { type FailoverRow, failoverRow, pauseText } from "../../admin/failovers.js";
 import { usageError, type CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
-import { count, duration, fineDuration, localTime } from "../../wire/format.js";
+import { count, duration, fineDuration, localTime, printable } from "../../wire/format.js";
 import { type Column, figure, isForPrograms, printListing } from "../output.js";
 
 /** A phase of a failover, in the order of time, and what it covers. */
@@ -58,6 +58,8 @@ const FAILOVER_COLUMNS: readonly Column<FailoverRow>[] = [
   { title: "REASON", wide: true, show: (row) => row.reason },
   { title: "REV", right: true, wide: true, show: (row) => row.revision },
   { title: "KEYS", right: true, show: (row) => row.keys },
+  { title: "CLOSED", right: true, show: (row) => row.handlesClosed },
+  { title: "BY", wide: true, show: (row) => row.requestedBy },
 ];
 
 /** `holdfast failovers [list | show ID]`. */
@@ -94,6 +96,9 @@ function story(row: FailoverRow): string {
     row.keys > 0
       ? `${count(row.keys, "resume key")}, ${way}`
       : `${count(row.sessions, "session")} with ${count(row.handles, "handle")}, ${way}; ${counts}`,
+    ...(row.key === "" ? [] : [`Key: ${printable(row.key)}`]),
+    ...(row.handlesClosed === 0 ? [] : [`Closed: ${count(row.handlesClosed, "non-persistent handle")}`]),
+    ...(row.requestedBy === "" ? [] : [`Requested by: ${printable(row.requestedBy)}`]),
     ...(row.reason === "" ? [] : [`Reason: ${row.reason}`]),
     "",
     ...PHASES.map(({ key, name, what }) => line(name, precise(row[key]), what)),

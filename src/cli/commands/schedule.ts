@@ -2,6 +2,8 @@ import { userInfo } from "node:os";
 import { unknownName } from "../../wire/ambiguous.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { askAny, askInTurn } from "../../admin/ask.js";
+import { lastNodeHarms } from "../../wire/unserved.js";
+import { consentToHarms } from "../ask.js";
 import { parseDuration, type CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { duration } from "../../wire/format.js";
@@ -21,7 +23,7 @@ export async function cordon(
   context: CliContext,
   node: string,
   cordoned: boolean,
-  reason: string,
+  { reason, yes }: { readonly reason: string; readonly yes?: boolean },
 ): Promise<number> {
   const verb = cordoned ? "cordoned" : "uncordoned";
   const before = await askAny(context, "ListNodes", {});
@@ -33,6 +35,8 @@ export async function cordon(
   if (record.cordoned === cordoned && record.draining === false) {
     throw new HoldfastError(ErrorCode.NO_CHANGE, `${node} is already ${verb}`, { next: "holdfast nodes" });
   }
+  if (cordoned)
+    await consentToHarms(context, `Cordon ${node}?`, yes, () => lastNodeHarms(before.nodes, node));
   const result = await askInTurn(context, "ScheduleNode", {
     node,
     cordoned,

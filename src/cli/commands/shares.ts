@@ -1,12 +1,13 @@
 import { isDeepStrictEqual } from "node:util";
 import { askAny } from "../../admin/ask.js";
-import { applyShareChange, settingOf, shareValue } from "../../admin/shares.js";
+import { applyShareChange, harmsOfShareChange, settingOf, shareValue } from "../../admin/shares.js";
 import { warnOfRepeat } from "../../node/repeat-warning.js";
 import type { NfsExports } from "../../node/schema/nfs.js";
 import { exportText } from "../../wire/export-entries.js";
 import { printable } from "../../wire/format.js";
 import { shareKey } from "../../wire/share-key.js";
 import { listText } from "../../wire/typed-values.js";
+import { consentToHarms } from "../ask.js";
 import { type CliContext, usageError } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { type Column, printResponse, printListing } from "../output.js";
@@ -19,6 +20,7 @@ export interface SettingFlags {
   readonly nfs?: readonly string[];
   readonly modes?: boolean;
   readonly set?: readonly string[];
+  readonly yes?: boolean;
 }
 
 interface Row {
@@ -154,7 +156,11 @@ export async function changeShare(
   const warn = (warning: string) => context.say(`warning: ${warning}`);
   const showsAccess = ["add", "set", "reset"].includes(action) && ["table", "wide"].includes(context.output);
   const before = showsAccess ? await settingsOf(context, name) : undefined;
-  const lagging = await applyShareChange(context, { action, name, settings, labels }, warn, SERVED_WITHIN_MS);
+  const change = { action, name, settings, labels };
+  await consentToHarms(context, `Change share ${name}?`, flags.yes, () =>
+    harmsOfShareChange(context, change),
+  );
+  const lagging = await applyShareChange(context, change, warn, SERVED_WITHIN_MS);
   const outcome = {
     add: "added",
     set: "changed",

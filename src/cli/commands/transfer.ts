@@ -4,6 +4,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { askAny, askFirst, askInTurn, pages, REPEAT_AFTER_MS } from "../../admin/ask.js";
 import { addressNote } from "../../wire/follows-address.js";
 import { limits } from "../../wire/limits.js";
+import { consentToHarms } from "../ask.js";
 import { usageError, type CliContext } from "../context.js";
 import { fullHandle } from "../handle-id.js";
 import { EXIT } from "../exit-codes.js";
@@ -31,6 +32,7 @@ export interface TransferOptions {
   readonly force?: boolean;
   readonly reason: string;
   readonly async?: boolean;
+  readonly yes?: boolean;
 }
 
 /** `holdfast transfer`: moves sessions or resume keys to another node without an error for their clients. */
@@ -63,6 +65,13 @@ export async function transfer(
   };
   if (options.handle !== undefined) request.handleId = await fullHandle(context, options.handle, "--handle");
   if (options.dryRun === true) return showPlan(context, request);
+  await consentToHarms(
+    context,
+    drain ? `Drain ${request.node}?` : "Transfer?",
+    // The dry run has shown them.
+    options.yes || options.applyPlan !== undefined,
+    async () => (await askAny(context, "PlanTransfer", request)).harms,
+  );
   const say = (notes: readonly string[]) => notes.forEach((note) => context.say(`note: ${printable(note)}`));
   if (request.force) {
     // The node that is to lose its sessions may be the first endpoint, and each further call would wait for it again.
@@ -118,6 +127,7 @@ async function showPlan(context: CliContext, request: v1.ITransferRequest): Prom
       expectedFreezeMs: plan.expectedFreezeMs || null,
       ...(request.force ? { expectedWaitMs: plan.expectedWaitMs } : {}),
       notes: plan.notes,
+      harms: plan.harms,
       noChange: plan.noChange,
       candidates,
       blockers,
@@ -138,6 +148,7 @@ async function showPlan(context: CliContext, request: v1.ITransferRequest): Prom
       ),
     );
     for (const blocker of blockers) context.out(`blocker: ${printable(blocker)}`);
+    for (const harm of plan.harms) context.out(`warning: ${printable(harm)}`);
     for (const note of plan.notes) context.out(`note: ${printable(note)}`);
     const freeze = plan.expectedFreezeMs
       ? duration(plan.expectedFreezeMs)

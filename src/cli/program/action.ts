@@ -1,4 +1,4 @@
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import { useTls } from "../../admin/endpoint.js";
 import { findContextFile } from "../context-file.js";
 import { makeContext, usageError, type CliContext, type GlobalOptions } from "../context.js";
@@ -36,3 +36,7 @@ export function atLeastOne(text: string, flag: string): number {
   if (number === 0) throw usageError(`${flag} must be at least 1`, `write ${flag} 100`);
   return number;
 }
+
+/** For a command that asks by `consentToHarms`. */
+export const yesToHarms = (): Option =>
+  new Option("--yes", "do not ask at a terminal, although clients would be harmed");

@@ -1,6 +1,6 @@
 import { type Command, Option } from "commander";
 import type { TransferOptions } from "../commands/transfer.js";
-import { action } from "./action.js";
+import { action, yesToHarms } from "./action.js";
 import { addCommand } from "./help.js";
 
 const operations = () => import("../commands/operations.js");
@@ -18,9 +18,10 @@ export function addSchedule(program: Command): void {
     globals: "cluster+output",
   })
     .addOption(reason())
+    .addOption(yesToHarms())
     .action(
-      action<[string, { reason: string }]>(async (context, node, o) =>
-        (await schedule()).cordon(context, node, true, o.reason),
+      action<[string, { reason: string; yes?: boolean }]>(async (context, node, o) =>
+        (await schedule()).cordon(context, node, true, o),
       ),
     );
   addCommand(program, "uncordon <node>", {
@@ -32,7 +33,7 @@ export function addSchedule(program: Command): void {
     .addOption(reason())
     .action(
       action<[string, { reason: string }]>(async (context, node, o) =>
-        (await schedule()).cordon(context, node, false, o.reason),
+        (await schedule()).cordon(context, node, false, o),
       ),
     );
   addCommand(program, "pause", {
@@ -81,7 +82,8 @@ export function addMoves(program: Command): void {
       .option("--apply-plan <hash>", "proceed only if the plan still has this hash; else exit 5")
       .option("--force", "revoke the lease of an owner that does not respond; requires --reason")
       .option("--async", "print the operation's id and do not wait")
-      .addOption(reason());
+      .addOption(reason())
+      .addOption(yesToHarms());
   move(
     addCommand(program, "transfer", {
       group: "Maintain",

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import type { SettingFlags } from "../commands/shares.js";
-import { action, collect } from "./action.js";
+import { action, collect, yesToHarms } from "./action.js";
 import { addCommand } from "./help.js";
 
 const commands = () => import("../commands/shares.js");
@@ -58,17 +58,23 @@ export function addShares(program: Command): void {
         "holdfast shares set plans --users all",
       ],
     }),
-  ).action(
-    action<[string, SettingFlags]>(async (context, name, flags) =>
-      (await commands()).changeShare(context, "set", name, flags),
-    ),
-  );
+  )
+    .addOption(yesToHarms())
+    .action(
+      action<[string, SettingFlags]>(async (context, name, flags) =>
+        (await commands()).changeShare(context, "set", name, flags),
+      ),
+    );
   addCommand(shares, "reset <name>", {
     does: "Set a share back to what the configuration file says, also a removed one",
     examples: ["holdfast shares reset plans"],
-  }).action(
-    action<[string]>(async (context, name) => (await commands()).changeShare(context, "reset", name)),
-  );
+  })
+    .addOption(yesToHarms())
+    .action(
+      action<[string, SettingFlags]>(async (context, name, flags) =>
+        (await commands()).changeShare(context, "reset", name, flags),
+      ),
+    );
   addCommand(shares, "accept <name>", {
     does: "Serve a withheld share whose files have lost their modes or ACLs",
     examples: ["holdfast shares accept plans"],

@@ -3,6 +3,8 @@ import { account, button, el, pathText, table } from "./dom.js";
 import { ask } from "./question.js";
 import { clock, date, visible } from "./words.js";
 
+/** Each search reads files and is audited, so it waits for the end of the typing. */
+const TYPING_MS = 400;
 const TAGS: Readonly<Record<string, string>> = { ok: "good", refused: "bad" };
 
 /** The latest lines of the nodes' audit logs. Each reading is audited too, so the page does not follow them. */
@@ -27,31 +29,32 @@ export function auditPage(): { readonly root: HTMLElement; refresh(): void } {
     notes,
     table(["Time", "User", "Client", "Node", "Action"], 2, rows),
   );
-  let lines: readonly AuditLine[] = [];
-  const draw = () => {
-    const word = search.value.toLowerCase();
-    const matches = ({ user, action, target, result, node, protocol, address, error }: AuditLine) =>
-      [user.name, user.sid, action, target, result, node, protocol, address, error]
-        .join(" ")
-        .toLowerCase()
-        .includes(word);
-    rows.replaceChildren(...lines.filter(matches).map(row));
-  };
+  let typing: ReturnType<typeof setTimeout> | undefined;
   const refresh = async () => {
-    const view = await ask<AuditView>("GET", "/audit").catch((error: Error) => error);
-    const failed = view instanceof Error;
-    lines = failed ? [] : view.lines;
-    notes.replaceChildren(
-      ...(failed ? [view.message] : notesOn(view)).map((text) => el("p", { class: "lead" }, visible(text))),
+    clearTimeout(typing);
+    const word = search.value;
+    const view = await ask<AuditView>("GET", `/audit?word=${encodeURIComponent(word)}`).catch(
+      (error: Error) => error,
     );
-    draw();
+    if (word !== search.value) return;
+    const failed = view instanceof Error;
+    notes.replaceChildren(
+      ...(failed ? [view.message] : notesOn(view, word)).map((text) =>
+        el("p", { class: "lead" }, visible(text)),
+      ),
+    );
+    rows.replaceChildren(...(failed ? [] : view.lines.map(row)));
   };
-  search.addEventListener("input", draw);
+  search.addEventListener("input", () => {
+    clearTimeout(typing);
+    typing = setTimeout(() => void refresh(), TYPING_MS);
+  });
   return { root, refresh: () => void refresh() };
 }
 
-function notesOn({ lines, read, off, problems }: AuditView): string[] {
-  const shown = lines.length === 0 ? "There are no lines yet at" : "The latest lines, newest first, of";
+function notesOn({ lines, read, off, problems }: AuditView, word: string): string[] {
+  const none = word === "" ? "There are no lines yet at" : "No line matches at";
+  const shown = lines.length === 0 ? none : "The latest lines, newest first, of";
   const turnOn =
     "Add audit: { file: /var/log/holdfast/audit } to the configuration of each node, and restart it.";
   return [

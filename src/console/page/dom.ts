@@ -108,3 +108,26 @@ export function keep<Item>(
   });
   for (const gone of there.values()) gone.remove();
 }
+
+/** An item of a list, which may have ended while its row is held in place. */
+export type Held<Item> = Item & { readonly isGone?: true };
+
+/**
+ * The items to show in `parent`. While the pointer rests on one of its buttons, each row keeps its place, so that a click
+ * hits what was aimed at. Its content is still the present one, and new items come last.
+ */
+export function heldInPlace<Item extends object>(
+  parent: Element,
+  shown: readonly Held<Item>[],
+  present: readonly Item[],
+  keyOf: (item: Item) => string,
+): readonly Held<Item>[] {
+  if (parent.querySelector(".actions:hover") === null) return present;
+  const unplaced = new Map(present.map((item) => [keyOf(item), item]));
+  const placed = shown.map((item): Held<Item> => {
+    const now = unplaced.get(keyOf(item));
+    unplaced.delete(keyOf(item));
+    return now ?? { ...item, isGone: true };
+  });
+  return [...placed, ...unplaced.values()];
+}

@@ -59,6 +59,7 @@ export function askPermissions(
     progress,
   ];
   askForm(`Permissions of ${path}`, content, "Save", async () => {
+    if (Object.values(inputs.value()).join("") === "") throw new Error("Type an owner, a group or a mode.");
     const body = { ...inputs.value(), recursive: all.checked ? "1" : "" };
     const result = await askWalk(`/permissions?${at(path)}`, body, progress).finally(() => void refresh());
     return all.checked || result.warnings.length > 0 ? outcome(result) : undefined;

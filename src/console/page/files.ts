@@ -18,7 +18,9 @@ async function downloadElsewhere(click: Event, path: string): Promise<void> {
   else el("a", { href, download: true }).click();
 }
 
-function link(path: string, isDirectory: boolean, text: string): Element {
+function link(path: string, isDirectory: boolean, name: string): Element {
+  // A link of spaces alone could not be clicked.
+  const text = name.trim() === "" ? `“${name}”` : name;
   if (isDirectory) return el("a", { href: `#files/${encodeURIComponent(path)}` }, visible(text));
   const click = (event: Event) => void downloadElsewhere(event, path);
   return el("a", { href: `/file?${at(path)}`, download: true, click }, visible(text));
@@ -146,7 +148,8 @@ export function filesPage(): {
     await attempt("The rename failed", () => ask("POST", url));
   };
   const remove = async ({ name, folder }: EntryView) => {
-    if (!(await confirmed(`Delete ${name}?`, "This cannot be undone.", "Delete"))) return;
+    const effect = folder ? "Only an empty directory can be deleted." : "This cannot be undone.";
+    if (!(await confirmed(`Delete ${name}?`, effect, "Delete"))) return;
     await attempt("The delete failed", () =>
       ask("DELETE", `/file?${at(child(name))}&folder=${folder ? 1 : 0}`),
     );

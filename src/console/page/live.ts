@@ -32,6 +32,9 @@ let askedMs = 0;
 let heardMs = 0;
 let live = false;
 let losses = 0;
+/** What the status line says while a node responds. */
+let said = "";
+let isReturning = false;
 /** Those that did not answer since the last word. */
 const silent = new Set<string>();
 let waiting: (() => void)[] = [];
@@ -106,6 +109,7 @@ function listen(told: Told): void {
     latest = JSON.parse((event as MessageEvent<string>).data) as Picture;
     heard();
     told.picture(latest);
+    void returnIfBack(told);
   });
   opened.addEventListener("pause", (event) => {
     const { node, pauseMs } = JSON.parse((event as MessageEvent<string>).data) as {
@@ -122,10 +126,32 @@ function heard(): void {
   silent.clear();
   main.classList.remove("old");
   const at = home === "" ? undefined : latest?.nodes.find((node) => originOf(node.console) === home);
-  say("", at === undefined ? "Live" : `Live from ${at.name}`);
+  const state = latest?.quorum === false ? "No quorum" : "Live";
+  const words = at === undefined ? state : `${state === "Live" ? state : `${state}, seen`} from ${at.name}`;
+  const signIn = at && `${at.console}${location.hash}`;
+  // A link that is drawn again each second cannot be clicked.
+  if (said !== `${words} ${signIn}`)
+    say(
+      state === "Live" ? "" : "lost",
+      el("span", {}, words),
+      ...(signIn ? [el("a", { href: signIn }, "Sign in")] : []),
+    );
+  said = `${words} ${signIn}`;
   const all = waiting;
   waiting = [];
   for (const resolve of all) resolve();
+}
+
+/** Only the page's own node gets the password, so the page goes back there as soon as it can. */
+async function returnIfBack(told: Told): Promise<void> {
+  const own = latest?.nodes.find(({ console }) => originOf(console) === location.origin);
+  if (home === "" || isReturning || own?.state === "down") return;
+  isReturning = true;
+  const isBack = await renewPass();
+  isReturning = false;
+  if (!isBack || source === null) return;
+  home = "";
+  listen(told);
 }
 
 /** Goes on at another node: at one that was up before one that was not. */
@@ -154,6 +180,7 @@ function lose(told: Told): void {
 }
 
 function say(look: string, ...words: (string | Node)[]): void {
+  said = "";
   status.className = look;
   status.replaceChildren(...words);
 }
@@ -163,7 +190,8 @@ function originOf(address: string): string {
 }
 
 /** Only the page's own node gives one: there the browser shows the password. */
-async function renewPass(): Promise<void> {
-  const response = await fetch("/pass").catch(() => null);
+async function renewPass(): Promise<boolean> {
+  const response = await fetch("/pass", { signal: AbortSignal.timeout(SILENCE_MS) }).catch(() => null);
   if (response?.ok) pass = ((await response.json()) as { pass: string }).pass;
+  return response?.ok === true;
 }

@@ -1,5 +1,5 @@
 import type { OpenFilesPage, OpenFileView, Picture } from "../picture.js";
-import { account, button, el, keep, pathText, table } from "./dom.js";
+import { account, button, el, type Held, heldInPlace, keep, pathText, table } from "./dom.js";
 import { urlOf } from "./live.js";
 import { changeButton, whenAnswered } from "./question.js";
 import { howLong, visible } from "./words.js";
@@ -16,7 +16,7 @@ export function openPage(): {
   const title = el("h1", {}, "Open files");
   const search = el("input", {
     type: "search",
-    placeholder: "Path, user, client or protocol",
+    placeholder: "Path, user, client, protocol or node",
     "aria-label": "Search open files",
   });
   const rows = el("tbody");
@@ -41,7 +41,8 @@ export function openPage(): {
   let upTo = 0;
   let forbidden = "";
   const wanted = () => `word=${encodeURIComponent(search.value)}&from=${from}&upTo=${upTo}`;
-  const refresh = async () => {
+  let shown: readonly Held<OpenFileView>[] = [];
+  const refresh = async (isNew = true) => {
     asked = Date.now();
     const query = wanted();
     const response = await fetch(urlOf(`/open-files?${query}`)).catch(() => null);
@@ -55,9 +56,10 @@ export function openPage(): {
     newer.hidden = page.newer === 0;
     newer.textContent = `Show ${page.newer.toLocaleString("en-US")} newer`;
     step = Math.max(step, page.files.length);
+    shown = heldInPlace(rows, isNew ? [] : shown, page.files.map(steady), ({ handle }) => handle);
     keep(
       rows,
-      page.files.map(steady),
+      shown,
       ({ handle }) => handle,
       (file) => row(file, forbidden),
       forbidden,
@@ -89,9 +91,7 @@ export function openPage(): {
       title.textContent = files === 1 ? "1 open file" : `${files.toLocaleString("en-US")} open files`;
       if (forbidden !== picture.forbidden) asked = 0;
       forbidden = picture.forbidden;
-      // What somebody is about to click stays where it is.
-      const inUse = rows.querySelector("button:hover") !== null;
-      if (!inUse && Date.now() - asked >= ASK_AGAIN_MS) void refresh();
+      if (Date.now() - asked >= ASK_AGAIN_MS) void refresh(false);
     },
   };
 }
@@ -118,15 +118,17 @@ function lockLines({ locks, lockCount }: OpenFileView): string[] {
   ];
 }
 
-function row(file: OpenFileView, forbidden: string): Element {
+function row(file: Held<OpenFileView>, forbidden: string): Element {
+  const disabledFor = file.isGone ? "The file is closed." : forbidden;
   const at = file.file.lastIndexOf("/");
   return el(
     "tr",
-    {},
+    { class: file.isGone === true && "down" },
     el(
       "td",
       { class: "path" },
       el("b", {}, visible(file.file.slice(at + 1)) || "(share root)"),
+      file.isGone && el("span", { class: "tag" }, "closed"),
       el(
         "span",
         { class: "under" },
@@ -140,6 +142,7 @@ function row(file: OpenFileView, forbidden: string): Element {
       {},
       account({ name: file.who, sid: file.sid }),
       el("span", { class: "under" }, visible(file.from)),
+      el("span", { class: "under narrow" }, `at ${file.node}`),
     ),
     el("td", { class: "wide" }, file.protocol),
     el("td", { class: "wide" }, file.othersMay),
@@ -149,8 +152,8 @@ function row(file: OpenFileView, forbidden: string): Element {
     el(
       "td",
       { class: "actions" },
-      changeButton("Move…", "move", file.session, forbidden),
-      changeButton("Close…", "close", file.handle, forbidden),
+      changeButton("Move…", "move", file.session, disabledFor),
+      changeButton("Close…", "close", file.handle, disabledFor),
     ),
   );
 }

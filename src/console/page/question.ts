@@ -14,6 +14,9 @@ export async function askWalk(url: string, body: unknown, status: Element): Prom
   const cancel = new AbortController();
   const abort = () => cancel.abort();
   dialog().addEventListener("close", abort);
+  cancel.signal.addEventListener("abort", () =>
+    announce("It was stopped, and is done only in part. Run it again to finish it."),
+  );
   try {
     const response = await send("POST", url, body, "application/x-ndjson", cancel.signal);
     const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
@@ -52,6 +55,7 @@ async function send(
     throw new Error("There was no response. Check whether the change was applied, and try again.");
   });
   if (response.ok) return response;
+  if (response.status === 401) throw new Error("Your login has ended. Reload the page, and sign in again.");
   const { error } = (await response.json().catch(() => ({ error: NO_RESPONSE }))) as { error?: string };
   throw new Error(error ?? response.statusText);
 }
@@ -86,17 +90,23 @@ export function changeButton(
 async function propose(kind: Change["kind"], target: string): Promise<void> {
   const id = crypto.randomUUID();
   const draft = { kind, target, reason: "", hash: "", id };
-  show("Please wait", el("p", {}, "Planning the change."));
+  const waiting = el("p", {}, "Planning the change.");
+  // The user may have closed it, and gone to another page.
+  const isAwaited = () => waiting.isConnected && dialog().open;
+  show("Please wait", waiting);
   try {
     let plan = await ask<Plan>("POST", "/plan", draft);
+    if (!isAwaited()) return;
     const reason = el("input", { id: "reason", maxlength: 200, autocomplete: "off" });
     const trouble = el("p", { class: "trouble", role: "alert" });
     const confirm = el("button", { type: "submit", class: "main" });
     const facts = el("dl");
+    const harms = el("div");
     const form = el(
       "form",
       { method: "dialog" },
       facts,
+      harms,
       el("label", { for: "reason" }, "Reason (logged)"),
       reason,
       trouble,
@@ -111,7 +121,9 @@ async function propose(kind: Change["kind"], target: string): Promise<void> {
       facts.replaceChildren(
         ...plan.facts.flatMap(([name, fact]) => [el("dt", {}, name), el("dd", {}, pathText(fact))]),
       );
-      trouble.textContent = plan.blockers.join("; ");
+      harms.replaceChildren(harmList(plan.harms ?? []));
+      reason.required = plan.needsReason === true;
+      trouble.textContent = visible(plan.blockers.join("; "));
       confirm.textContent = plan.button;
       confirm.disabled = plan.blockers.length > 0;
     };
@@ -119,7 +131,10 @@ async function propose(kind: Change["kind"], target: string): Promise<void> {
       event.preventDefault();
       confirm.disabled = true;
       ask("POST", "/change", { ...draft, hash: plan.hash, reason: reason.value })
-        .then(() => dialog().close())
+        .then(() => {
+          if (form.isConnected) dialog().close();
+          announce(plan.done);
+        })
         .catch(async (error: Error) => {
           // The world may have moved since: then there is another plan to look at.
           const now = await ask<Plan>("POST", "/plan", draft).catch(() => plan);
@@ -134,7 +149,29 @@ async function propose(kind: Change["kind"], target: string): Promise<void> {
     show(plan.title, form);
     reason.focus();
   } catch (error) {
-    tell("This cannot be done", (error as Error).message);
+    if (isAwaited()) tell("This cannot be done", visible((error as Error).message));
+  }
+}
+
+function harmList(harms: readonly string[]): Element {
+  return el("ul", { class: "harms warn" }, ...harms.map((harm) => el("li", {}, visible(harm))));
+}
+
+const ANNOUNCE_MS = 6_000;
+let announcing: ReturnType<typeof setTimeout> | undefined;
+
+/** Says for a moment what was done, since its effect may be out of sight. */
+export function announce(text: string): void {
+  const done = document.getElementById("done") as HTMLElement;
+  done.textContent = visible(text);
+  clearTimeout(announcing);
+  announcing = setTimeout(() => done.replaceChildren(), ANNOUNCE_MS);
+}
+
+/** What the `submit` of a form throws to show these, and to have the same form submitted once more. */
+export class Harmful extends Error {
+  constructor(readonly harms: readonly string[]) {
+    super("Nothing is changed yet. This is what the change does to clients:");
   }
 }
 
@@ -173,6 +210,7 @@ export function askFields(
   fields: readonly Field[],
   action: string,
   submit: (values: string[]) => Promise<Element | undefined>,
+  effect = "",
 ): void {
   const inputs = fields.map(({ secret }) =>
     el("input", {
@@ -182,7 +220,9 @@ export function askFields(
     }),
   );
   const labels = fields.map(({ label }, i) => el("label", { class: "field" }, label, inputs[i]));
-  askForm(title, labels, action, () => submit(inputs.map(({ value }) => value)));
+  askForm(title, [...labels, ...(effect === "" ? [] : [el("p", { class: "hint" }, effect)])], action, () =>
+    submit(inputs.map(({ value }) => value)),
+  );
 }
 
 /** Shows a form. It stays open with the error while `submit` fails; an element that `submit` returns replaces it. */
@@ -193,12 +233,14 @@ export function askForm(
   submit: () => Promise<Element | undefined>,
 ): void {
   const trouble = el("p", { class: "trouble", role: "alert" });
+  const harms = el("div");
   const confirm = el("button", { type: "submit", class: "main" }, action);
   const form = el(
     "form",
     { method: "dialog" },
     ...content,
     trouble,
+    harms,
     el(
       "footer",
       {},
@@ -219,6 +261,8 @@ export function askForm(
       },
       (error: Error) => {
         trouble.textContent = visible(error.message);
+        harms.replaceChildren(harmList(error instanceof Harmful ? error.harms : []));
+        confirm.textContent = error instanceof Harmful ? `${action} anyway` : action;
         confirm.disabled = false;
         dialog().scrollTo({ top: dialog().scrollHeight });
       },

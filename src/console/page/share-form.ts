@@ -1,7 +1,7 @@
 import type { PermissionsView, ShareChange, ShareChanged, ShareDefinition, UserView } from "../picture.js";
 import { el, labelled, textInput } from "./dom.js";
 import { permissionInputs } from "./file-forms.js";
-import { ask, askForm, tell } from "./question.js";
+import { ask, askForm, Harmful, tell, whenAnswered } from "./question.js";
 import { directoriesIn, directoryControl } from "./share-directory.js";
 import {
   accountsControl,
@@ -42,9 +42,18 @@ export function otherSettings(settings: Settings): string[] {
 
 export const exportsOf = ({ nfs = [] }: Settings) => nfs as readonly NfsExport[];
 
-/** Sends a change. Returns its warnings, if there are any. */
+/** The change whose harms the open dialog shows. */
+let warnedOf = "";
+whenAnswered(() => {
+  warnedOf = "";
+});
+
+/** Sends a change. One that harms clients is made only when it is sent again. Returns its warnings, if there are any. */
 export async function send(change: ShareChange, changed: () => Promise<void>): Promise<Element | undefined> {
-  const { warnings } = await ask<ShareChanged>("POST", "/share", change);
+  const ifHarmful = warnedOf === JSON.stringify(change) ? "" : "ask";
+  const { warnings, harms } = await ask<ShareChanged>("POST", "/share", { ...change, ifHarmful });
+  warnedOf = harms ? JSON.stringify(change) : "";
+  if (harms) throw new Harmful(harms);
   await changed();
   if (warnings.length === 0) return undefined;
   const tag = () => el("span", { class: "tag first warn" }, "warning");

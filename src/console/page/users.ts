@@ -18,7 +18,7 @@ export function usersPage(): { readonly root: HTMLElement; refresh(): void; show
   add.hidden = true;
   const root = el(
     "div",
-    {},
+    { class: "users" },
     el("div", { class: "top" }, el("h1", {}, "Users"), add),
     table(["User", "Password for", "Groups", "WebDAV tokens", ""], 1, rows),
     note,
@@ -44,9 +44,15 @@ export function usersPage(): { readonly root: HTMLElement; refresh(): void; show
       await change("add", name, samePassword(twice));
     });
   const setPassword = (name: string) =>
-    askFields(`Set the password of ${name}`, NEW_PASSWORD, "Set password", async (twice) => {
-      await change("passwd", name, samePassword(twice));
-    });
+    askFields(
+      `Set the password of ${name}`,
+      NEW_PASSWORD,
+      "Set password",
+      async (twice) => {
+        await change("passwd", name, samePassword(twice));
+      },
+      "Logins with the old password end, also yours at this console if it is your own. WebDAV tokens stay valid.",
+    );
   const addGroup = (name: string) =>
     askFields(`Add ${name} to a group`, [{ label: "Group" }], "Add", async ([group]) => {
       await change("add-group", name, group);
@@ -144,13 +150,13 @@ export function usersPage(): { readonly root: HTMLElement; refresh(): void; show
       el("td", { class: "wide" }, protocols || "none"),
       el(
         "td",
-        { class: "wide wrap" },
+        { class: "wrap", "data-label": "Groups" },
         ...groups.map(groupTag),
         button("Add group…", () => addGroup(name)),
       ),
       el(
         "td",
-        { class: "wide wrap" },
+        { class: "wrap", "data-label": "Tokens" },
         ...tokens.map(tokenTag),
         button("New token…", () => addToken(name)),
       ),

@@ -2,6 +2,7 @@ import { constants } from "node:fs";
 import { access, stat } from "node:fs/promises";
 import { resolve } from "node:path";
 import type { UntypedServiceImplementation } from "@grpc/grpc-js";
+import { harmsTo } from "../../admin-server/harms.js";
 import { unary } from "../../admin-server/service.js";
 import type { Replica } from "../../replica/api.js";
 import type { Clock } from "../../runtime/api.js";
@@ -31,6 +32,7 @@ import {
   type Share,
   snapshotsRejection,
 } from "./share-catalog.js";
+import { handlesIn, shareHarms } from "./share-harms.js";
 import { settingsOf } from "./share-settings.js";
 import { lineOf, ofShare } from "../../wire/conditions.js";
 
@@ -40,7 +42,14 @@ export interface SharesAdminParts {
   readonly replica: Pick<Replica, "state" | "propose" | "readBarrier">;
   readonly rights: Pick<
     Rights,
-    "catalog" | "sharesInFile" | "accountCheck" | "exportConditions" | "conditions"
+    | "catalog"
+    | "sharesInFile"
+    | "accountCheck"
+    | "exportConditions"
+    | "conditions"
+    | "identityOf"
+    | "exposures"
+    | "exposureOf"
   >;
   readonly clock: Clock;
   readonly timeoutMs: number;
@@ -91,7 +100,7 @@ class SharesAdmin {
     if (!supports(replica.state.cluster(), "shareDefinitions"))
       throw notNow("some nodes are too old to change shares while they run", "holdfast upgrade");
     const name = (request.name ?? "").normalize("NFC");
-    if (request.action === "reset") return this.reset(name, !!request.checkOnly, deadlineMs);
+    if (request.action === "reset") return this.reset(name, request, deadlineMs);
     if (request.action === "accept") return this.accept(name, !!request.checkOnly);
     const replaces = this.definitionOf(name);
     const isNew = request.action === "add";
@@ -121,7 +130,7 @@ class SharesAdmin {
           ];
     if (isNew && share) await this.checkDirectory(share);
     if (share) await this.checkAcls(share, "give that setting with --set FIELD=true");
-    if (request.checkOnly) return { warnings };
+    if (request.checkOnly) return { warnings, harms: this.harmsOf(share, request) };
     const record = { ...(share && settingsOf(share)), name, definition };
     await this.define(share, { share: record, replaces, isNew }, deadlineMs);
     return { warnings };
@@ -173,7 +182,11 @@ class SharesAdmin {
   }
 
   /** Drops the cluster's definition, so that the share is again what the configuration files say. */
-  private async reset(name: string, checkOnly: boolean, deadlineMs: number): Promise<v1.IChangeShareReply> {
+  private async reset(
+    name: string,
+    request: v1.IChangeShareRequest,
+    deadlineMs: number,
+  ): Promise<v1.IChangeShareReply> {
     const { replica, config, rights } = this.parts;
     if (!supports(replica.state.cluster(), "shareResets"))
       throw notNow(
@@ -201,7 +214,7 @@ class SharesAdmin {
     await this.checkAcls(share, "give that setting in the configuration file, and restart the node");
     if (!isNew) this.checkKeepsProtection(share);
     const warnings = this.endOfModes(share);
-    if (checkOnly) return { warnings };
+    if (request.checkOnly) return { warnings, harms: this.harmsOf(share, request) };
     await this.define(
       share,
       { share: settingsOf(share), replaces, isNew, dropsDefinition: true },
@@ -226,14 +239,20 @@ class SharesAdmin {
     );
   }
 
+  private harmsOf(share: Share | undefined, { listHarms }: v1.IChangeShareRequest): string[] {
+    return listHarms && share ? shareHarms(this.parts.replica.state, this.parts.rights, share) : [];
+  }
+
   private checkUnused(name: string): void {
     const { state } = this.parts.replica;
     // An NFS client keeps delegations of files that it has closed. They end with the share.
-    if (isInUse(state, name, ({ id }) => !id || state.nfsDelegation(id) === undefined))
-      throw notNow(
-        `share ${name} has open files`,
-        `holdfast shares set ${quoted(name)} --users none --writers none closes them and locks clients out`,
-      );
+    const counts = ({ id }: v1.IHandleRecord) => !id || state.nfsDelegation(id) === undefined;
+    if (!isInUse(state, name, counts)) return;
+    const named = harmsTo(state, handlesIn(state, name), (handle) => (counts(handle) ? "is open" : ""));
+    throw notNow(
+      `share ${name} has open files${named.length === 0 ? "" : ` (${named.join("; ")})`}`,
+      `holdfast shares set ${quoted(name)} --users none --writers none closes them and locks clients out`,
+    );
   }
 
   /** The fields of a request. An unknown one is rejected also where it is null. */

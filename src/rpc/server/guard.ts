@@ -109,6 +109,7 @@ const DETAILS = [
   "id",
   "sessionId",
   "handleId",
+  "key",
   "cordoned",
   "draining",
   "drain",

@@ -36,7 +36,7 @@ export function beginOperation(tx: Tx, command: Decoded<v1.IBeginOperation>): v1
     reason: given.reason,
     operationId: id,
     wallTime: given.wallTime,
-    from: given.items?.[0]?.from ?? "",
+    from: given.items?.[0]?.from ?? (tx.has("operationDetails") ? command.drainedNode : ""),
     to: [...new Set(given.items.flatMap((item) => (movesKeys(item) && !item.to ? [] : item.to)))].sort(),
   });
   const row = new OperationRow(
@@ -58,7 +58,15 @@ export function beginOperation(tx: Tx, command: Decoded<v1.IBeginOperation>): v1
 
 function waiting(tx: Tx, item: v1.IOperationItem): v1.IOperationItem {
   const keys = movesKeys(item) && { keysMoved: 0, keysRevision: tx.revision };
-  return { ...item, handleId: new Uint8Array(item.handleId ?? []), state: "waiting", ...keys };
+  const isCounted = tx.has("operationDetails") && !item.handleId?.length;
+  const fragileHandles = isCounted && tx.store.sessions.byId.get(item.sessionId ?? 0)?.fragile;
+  return {
+    ...item,
+    handleId: new Uint8Array(item.handleId ?? []),
+    state: "waiting",
+    ...keys,
+    ...(fragileHandles ? { fragileHandles } : {}),
+  };
 }
 
 function planOf(operation: v1.IOperationRecord): string {

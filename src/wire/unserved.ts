@@ -1,9 +1,9 @@
 /** Clients that find no node or no server, although the cluster has its quorum. */
-import { CLUSTER, type Condition, condition } from "../wire/conditions.js";
-import { count } from "../wire/format.js";
-import { v1 } from "../wire/index.js";
-import { groupOf } from "../wire/server-record.js";
-import { quoted } from "../wire/shell.js";
+import { CLUSTER, type Condition, condition } from "./conditions.js";
+import { count } from "./format.js";
+import { v1 } from "./index.js";
+import { groupOf } from "./server-record.js";
+import { quoted } from "./shell.js";
 
 /** A node or a foreign file server as the log has it, with the number of its resume keys. */
 export interface Registered {
