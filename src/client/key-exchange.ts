@@ -50,18 +50,22 @@ export class Exchange {
     return this.#response.once("finish", () => socket.destroySoon());
   }
 
-  /** Calls the listener once the response is written, or the connection has closed. That may be at once. */
-  whenOver(listener: () => void): void {
+  /** Calls the listener once the response is written, or the connection has closed. That may be at once. Returns the function that ends the wait. */
+  whenOver(listener: () => void): (() => void) | undefined {
     const { socket } = this.request;
     const response = this.head === null ? this.#response : null;
-    if (response?.writableFinished || socket.destroyed) return listener();
+    if (response?.writableFinished || socket.destroyed) return void listener();
     // A response that waits behind another on its connection is not told when that closes.
     const emitters = response === null ? [socket] : response.socket ? [response] : [response, socket];
-    const over = () => {
+    const cancel = () => {
       for (const emitter of emitters as Socket[]) emitter.off("close", over);
+    };
+    const over = () => {
+      cancel();
       listener();
     };
     for (const emitter of emitters as Socket[]) emitter.on("close", over);
+    return cancel;
   }
 
   /** Responds in the router's own name. If a response has begun, only the end of the connection can tell the client. */
@@ -81,8 +85,9 @@ export class Exchange {
     this.fail(MISDIRECTED, text, { [ROUTE_HEADER]: "unserved" });
   }
 
+  /** After a complete response, the connection may serve another request, under another key. */
   cut(): void {
-    this.request.socket.destroy();
+    if (!this.#response?.writableFinished) this.request.socket.destroy();
   }
 }
 

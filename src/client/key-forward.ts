@@ -45,9 +45,11 @@ export class KeyForwarder {
       let stage: "unsent" | "sent" | "responding" | "over" = "unsent";
       let timer: Timer | undefined;
       let tunnel: Socket | undefined;
+      let stopWaiting: (() => void) | undefined;
       const finish = (isTaken: boolean) => {
         stage = "over";
         timer?.cancel();
+        stopWaiting?.();
         peer.forwards.delete(fail);
         // A request that is complete has given its connection back by now.
         upstream.destroy();
@@ -89,8 +91,7 @@ export class KeyForwarder {
           tunnel = socket;
           join(response, socket, rest, request.socket, head);
         });
-      exchange.whenOver(() => {
-        if (stage === "over") return;
+      stopWaiting = exchange.whenOver(() => {
         finish(true);
         request.unpipe(upstream).resume();
       });

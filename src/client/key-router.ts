@@ -129,18 +129,16 @@ export class KeyRouter {
   #run(exchange: Exchange, route: Route, handle: Handle, run: Run | undefined): void {
     if (exchange.isClientGone) return run?.exit();
     let grace: Timer | undefined;
-    let isOver = false;
     if (run !== undefined) {
       run.clientAddress = exchange.clientAddress;
       run.onAbort = (isLost) => {
         if (isLost) exchange.cut();
-        else grace ??= this.runtime.scheduler.after(route.graceMs, () => isOver || exchange.cut());
+        else grace ??= this.runtime.scheduler.after(route.graceMs, () => exchange.cut());
       };
       if (run.isAborted) run.onAbort(false);
     }
     const ended = () =>
-      exchange.whenOver(() => {
-        isOver = true;
+      void exchange.whenOver(() => {
         grace?.cancel();
         run?.exit();
       });

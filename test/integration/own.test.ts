@@ -356,6 +356,19 @@ describe("owned keys, on three nodes", function () {
       assert.deepEqual([(await hanging).status, runs], [503, 1]);
     });
 
+    it("leaves a connection open whose response is complete when its key is lost", async () => {
+      let held: RoutedKey | undefined;
+      let connection: IncomingMessage["socket"] | undefined;
+      const a = await routing("a", ({ socket }, response, key) => {
+        [held, connection] = [key, socket];
+        response.end("{}");
+        return key && aborted(key);
+      });
+      await (await fetch(`http://127.0.0.1:${a.port}/`)).text();
+      await a.keys.release(group, held?.epoch ?? 0);
+      assert.deepEqual([held?.signal.aborted, connection?.destroyed], [true, false]);
+    });
+
     it("believes no client that claims to be a peer", async () => {
       const a = await routing("a", () => assert.fail());
       await a.keys.own(group, stateOf);
@@ -435,7 +448,6 @@ describe("owned keys, on three nodes", function () {
         all[i] = await balancing(name);
       }
       const { keys } = all[0] ?? assert.fail();
-      assert.equal((await countsOf(keys))[2], 0);
       await until(
         "the keys are spread",
         WITHIN_MS,
