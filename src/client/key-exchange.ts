@@ -50,11 +50,15 @@ export class Exchange {
     return this.#response.once("finish", () => socket.destroySoon());
   }
 
-  /** Calls the listener once the response is written, or the connection has closed. That may be at once. Returns the function that ends the wait. */
-  whenOver(listener: () => void): (() => void) | undefined {
+  /** The response is written, or the connection has closed. */
+  get isOver(): boolean {
+    return this.isClientGone || (this.head === null && this.response.writableFinished);
+  }
+
+  /** Calls the listener once the exchange is over, which it is not yet. Returns the function that ends the wait. */
+  whenOver(listener: () => void): () => void {
     const { socket } = this.request;
     const response = this.head === null ? this.#response : null;
-    if (response?.writableFinished || socket.destroyed) return void listener();
     // A response that waits behind another on its connection is not told when that closes.
     const emitters = response === null ? [socket] : response.socket ? [response] : [response, socket];
     const cancel = () => {

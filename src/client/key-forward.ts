@@ -27,6 +27,7 @@ export class KeyForwarder {
   /** Resolves with false if the request has certainly reached no handler, and its body is unread. Otherwise the client gets a response. */
   forward(exchange: Exchange, peer: Peer, connectMs: number): Promise<boolean> {
     const { request, head, hasBody } = exchange;
+    if (exchange.isOver) return Promise.resolve(true);
     if (peer.address === null || !peer.isUp) return Promise.resolve(false);
     const headers = without(request.rawHeaders, head === null ? NOT_OF_REQUEST : NOT_OF_UPGRADE);
     headers.push("connection", head === null ? "keep-alive" : "upgrade");
@@ -45,11 +46,10 @@ export class KeyForwarder {
       let stage: "unsent" | "sent" | "responding" | "over" = "unsent";
       let timer: Timer | undefined;
       let tunnel: Socket | undefined;
-      let stopWaiting: (() => void) | undefined;
       const finish = (isTaken: boolean) => {
         stage = "over";
         timer?.cancel();
-        stopWaiting?.();
+        stopWaiting();
         peer.forwards.delete(fail);
         // A request that is complete has given its connection back by now.
         upstream.destroy();
@@ -91,7 +91,7 @@ export class KeyForwarder {
           tunnel = socket;
           join(response, socket, rest, request.socket, head);
         });
-      stopWaiting = exchange.whenOver(() => {
+      const stopWaiting = exchange.whenOver(() => {
         finish(true);
         request.unpipe(upstream).resume();
       });

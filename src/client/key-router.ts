@@ -137,11 +137,11 @@ export class KeyRouter {
       };
       if (run.isAborted) run.onAbort(false);
     }
-    const ended = () =>
-      void exchange.whenOver(() => {
-        grace?.cancel();
-        run?.exit();
-      });
+    const exit = () => {
+      grace?.cancel();
+      run?.exit();
+    };
+    const ended = () => (exchange.isOver ? exit() : void exchange.whenOver(exit));
     const failed = (error: unknown) => {
       const isMoving = run?.isAborted || error instanceof HoldfastError;
       if (exchange.head !== null) exchange.cut();
