@@ -16,10 +16,12 @@ const keyOf = (request) => /^\/files\/([0-9a-f]{32})$/.exec(request.url)?.[1].re
 
 function upload(request, response, key) {
   // tus finds an upload under other spellings of its URL too, and those would bypass its owner.
-  if (!key && request.method !== "POST" && request.method !== "OPTIONS") return response.writeHead(404).end();
+  // GET is no part of the protocol, and in @tus/server 2.4.7 it can end the process.
+  if (!(key ? /HEAD|PATCH|DELETE|OPTIONS/ : /POST|OPTIONS/).test(request.method)) return response.writeHead(404).end();
   // A client resumes where its body was cut, so the key need not wait for the rest.
   key?.signal.addEventListener("abort", () => request.complete || request.socket.destroy());
-  return tus.handle(request, response);
+  // The key is held until the response is over. This promise may never settle once the client has gone.
+  tus.handle(request, response).catch(() => response.destroy());
 }
 
 await keys.register();

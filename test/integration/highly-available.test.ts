@@ -4,6 +4,7 @@ import { createHash, randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { Upload } from "tus-js-client";
 import { WebSocket } from "ws";
 import { connectKeys } from "../../src/client/index.js";
@@ -94,10 +95,11 @@ describe("the highly available examples", function () {
       new Promise<void>((resolve, reject) => {
         const each: Upload = new Upload(bytes, {
           endpoint: `http://127.0.0.1:${port}/files`,
-          chunkSize: 64 * 1024,
+          chunkSize: 32 * 1024,
           retryDelays: Array.from({ length: 600 }, () => 100),
           onShouldRetry: ({ originalResponse }) => ++retries > 0 && originalResponse?.getStatus() !== 404,
-          onAfterResponse: () => gate,
+          // The pause keeps the uploads from filling the disk.
+          onAfterResponse: () => sleep(30).then(() => gate),
           onError: reject,
           onSuccess: () => {
             uploads.delete(each);
@@ -110,7 +112,7 @@ describe("the highly available examples", function () {
       });
     const uploaders = Promise.all(
       Array.from({ length: UPLOADERS }, async () => {
-        while (!own.isOver) await upload(randomBytes(2 ** 20));
+        while (!own.isOver) await upload(randomBytes(2 ** 19));
       }),
     );
     /** The fault meets a server that owns an unfinished upload, and every upload that had begun then must end. */

@@ -20,7 +20,8 @@ export async function end(
   child: ChildProcess,
   signal: NodeJS.Signals = "SIGKILL",
 ): Promise<number | string | null> {
-  if (isRunning(child) && child.kill(signal)) await once(child, "exit");
+  if (isRunning(child) && child.kill(signal))
+    await once(child, "exit", { signal: AbortSignal.timeout(WITHIN_MS) });
   return child.exitCode ?? child.signalCode;
 }
 
