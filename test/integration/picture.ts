@@ -58,7 +58,7 @@ try {
   });
   await sleep(AFTER_MS);
   const page = await browser.newPage({
-    viewport: { width: 1000, height: 780 },
+    viewport: { width: 1000, height: 1030 },
     httpCredentials: {
       username: DEMO_USER,
       password: readFileSync(join(data, DEMO_PASSWORD_FILE), "utf8").trim(),
