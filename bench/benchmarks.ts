@@ -32,4 +32,5 @@ export const BENCHMARKS: readonly Benchmark[] = [
   { sections: ["lock-rates", "lock-callers"], command: "locks/main.js" },
   { sections: ["capacity"], command: "capacity.js" },
   { sections: ["keys"], command: "keys.js" },
+  { sections: ["route-pauses", "route-rates"], command: "routing/main.js" },
 ];
