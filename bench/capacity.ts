@@ -65,8 +65,9 @@ async function keyLoad(nodes: string[], servers: number, keysEach: number, lease
 
 async function sessionLoad(nodes: string[], count: number, locksEach: number): Promise<Load> {
   const lost = new Set<Session | NamedLock>();
+  let isClosing = false;
   const lose = (what: Session | NamedLock, why: unknown) => {
-    if (lost.add(what).size === 1) console.error("the first loss:", why);
+    if (!isClosing && lost.add(what).size === 1) console.error("the first loss:", why);
   };
   const beganMs = performance.now();
   const sessions = await many(count, 8, async (n) => {
@@ -86,7 +87,10 @@ async function sessionLoad(nodes: string[], count: number, locksEach: number): P
     );
   return {
     losses: () => each((session) => session.stat("demo:/")).then(() => lost.size),
-    close: () => each((session) => session.close()),
+    close() {
+      isClosing = true;
+      return each((session) => session.close());
+    },
   };
 }
 
