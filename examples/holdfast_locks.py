@@ -39,6 +39,8 @@ class Locks:
 
     def lock(self, name, value="", timeout=60, shared=False):
         """Waits for the lock, which outlives this program by `timeout` seconds."""
+        if not 1 <= timeout <= 300:
+            raise ValueError(f"timeout is {timeout}, and must be from 1 to 300 seconds")
         while True:
             lock = Lock(self, name, timeout)
             try:

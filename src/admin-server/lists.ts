@@ -4,6 +4,7 @@ import { theSession } from "../coordinator/transfer-plan.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { printable } from "../wire/format.js";
 import { v1 } from "../wire/index.js";
+import { BUILT_IN_SHARE, lockPath } from "../wire/named-locks.js";
 import { limits } from "../wire/limits.js";
 import { isBelow } from "../wire/paths.js";
 import { requireShare, unknownNode } from "../coordinator/index.js";
@@ -214,8 +215,17 @@ function inOrder(handles: readonly Named[]): Named[] {
 
 function matches(handle: HandleRecord, request: v1.IListRecordsRequest): boolean {
   if (request.filterShare && handle.share !== request.filterShare) return false;
-  if (request.filterPath && !isAtOrBelow(handle, request.filterPath)) return false;
+  if (
+    request.filterPath &&
+    !isAtOrBelow(handle, request.filterPath) &&
+    !isLockNamed(handle, request.filterPath)
+  )
+    return false;
   return request.id ? Buffer.from(handle.id).toString("hex").startsWith(request.id) : true;
+}
+
+function isLockNamed({ share, path }: HandleRecord, name: string): boolean {
+  return share === BUILT_IN_SHARE && path === lockPath(name);
 }
 
 /** A file's name may have a colon, so `name` is tried with a share before the path, and without. */

@@ -46,6 +46,19 @@ export function checkFunction(name: string, value: unknown): void {
   if (typeof value !== "function") throw invalid(name, value, "a function");
 }
 
+/** Rejects what is no object, and a name that misses one of `names` only by its case or its unit. It would be ignored without a word. */
+export function checkOptions(options: unknown, names: readonly string[]): void {
+  if (options === undefined) return;
+  if (typeof options !== "object") throw invalid("options", options, "an object");
+  for (const given in options) {
+    if (names.includes(given)) continue;
+    const spellings = [given.toLowerCase(), `${given.toLowerCase()}ms`];
+    const meant = names.find((name) => spellings.includes(name.toLowerCase()));
+    if (meant !== undefined)
+      throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, `there is no option ${given}: write ${meant}`);
+  }
+}
+
 /** The generated code takes an object or a number for no bytes at all, so `checkSendable` never sees it. */
 export function checkBytes(name: string, value: unknown): void {
   if (value !== undefined && !isUint8Array(value)) throw invalid(name, value, "a Uint8Array");

@@ -108,6 +108,7 @@ function relay(from: IncomingMessage, { response }: Exchange): void {
   response.writeHead(from.statusCode ?? 502, from.statusMessage, without(from.rawHeaders, NOT_OF_RESPONSE));
   // A stream of events may send its first bytes much later.
   if (from.headers["content-length"] === undefined) response.flushHeaders();
+  from.once("end", () => response.addTrailers(from.trailers as OutgoingHttpHeaders));
   from.pipe(response);
 }
 

@@ -5,6 +5,10 @@ export class KeyQueues {
   /** For each key that is in use: the tasks that wait. */
   readonly #waiting = new BusyMap<string, (() => void)[]>();
 
+  isBusy(key: string): boolean {
+    return this.#waiting.get(key) !== undefined;
+  }
+
   async run<T>(key: string, task: () => Promise<T>): Promise<T> {
     const queue = this.#waiting.get(key);
     if (queue === undefined) this.#waiting.set(key, []);

@@ -2,6 +2,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
 import type { Runtime, Timer } from "../runtime/api.js";
 import { BoundedMap } from "../runtime/bounded-map.js";
+import { within } from "../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { hasCode } from "./key-commands.js";
 import { Exchange } from "./key-exchange.js";
@@ -32,6 +33,8 @@ type Handle = (exchange: Exchange, run: Run | undefined) => unknown;
  */
 export class KeyRouter {
   readonly #owners = new BoundedMap<string, Peer>(OWNERS_MAX);
+  /** The requests that hold no key here, each with its grace. They are forwarded, wait for their owner, or have no key. */
+  readonly #passing = new Map<Promise<void>, number>();
   readonly #peers: KeyPeers;
   readonly #forwarder: KeyForwarder;
 
@@ -56,6 +59,21 @@ export class KeyRouter {
       this.#take(new Exchange(request, null, head), route, handle);
   }
 
+  /** Resolves when the requests that only pass through this server are over, or have had their grace. */
+  async drained(): Promise<void> {
+    const { scheduler } = this.runtime;
+    await Promise.all([...this.#passing].map(([over, graceMs]) => within(scheduler, graceMs, over)));
+  }
+
+  /** An upgrade never ends by itself. */
+  #track(exchange: Exchange, { graceMs }: Route): void {
+    if (exchange.head !== null || exchange.isOver) return;
+    const over: Promise<void> = new Promise((resolve) =>
+      exchange.whenOver(() => resolve(void this.#passing.delete(over))),
+    );
+    this.#passing.set(over, graceMs);
+  }
+
   /** A request at the owner reaches its handler in the same tick. */
   #take(exchange: Exchange, route: Route, handle: Handle): void {
     const { forwarder, request } = exchange;
@@ -72,6 +90,7 @@ export class KeyRouter {
       return route.onError(error, request);
     }
     const run = key === undefined ? undefined : this.work.enterKnown(key);
+    if (!run) this.#track(exchange, route);
     if (run !== null) return this.#run(exchange, route, handle, run);
     this.#find(exchange, route, key as string).then(
       (found) => found && this.#run(exchange, route, handle, found),
@@ -143,7 +162,7 @@ export class KeyRouter {
     };
     const ended = () => (exchange.isOver ? exit() : void exchange.whenOver(exit));
     const failed = (error: unknown) => {
-      const isMoving = run?.isAborted || error instanceof HoldfastError;
+      const isMoving = run?.isAborted || (error instanceof HoldfastError && !LASTING.has(error.code));
       if (exchange.head !== null) exchange.cut();
       else exchange.fail(isMoving ? 503 : 500, "the handler has failed");
       ended();
@@ -170,4 +189,13 @@ const PASSING: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.NOT_OWNER,
   ErrorCode.OUTCOME_UNKNOWN,
   ErrorCode.STOPPING,
+]);
+
+/** A handler's mistakes, which a repeat would meet again. */
+const LASTING: ReadonlySet<ErrorCode> = new Set([
+  ErrorCode.INVALID_ARGUMENT,
+  ErrorCode.LIMIT_EXCEEDED,
+  ErrorCode.PRECONDITION_FAILED,
+  ErrorCode.REQUEST_MISMATCH,
+  ErrorCode.SEQUENCE_MISORDERED,
 ]);

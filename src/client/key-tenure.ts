@@ -3,7 +3,7 @@ import type { EffectContext } from "./key-requests.js";
 
 /** What a function gets of the key under which it runs. */
 export interface KeyContext extends EffectContext {
-  /** What was last stored under the key, by any server. Empty for a new key. */
+  /** A copy of what was last stored under the key, by any server. Empty for a new key. */
   readonly state: Uint8Array;
   /** Replaces the state, and resolves once no failover can undo that. It also works after a recall, until the function ends. */
   readonly store: (state: Uint8Array) => Promise<void>;
@@ -112,7 +112,7 @@ export class Run implements KeyContext {
   }
 
   get state(): Uint8Array {
-    return this.#tenure.state;
+    return Buffer.from(this.#tenure.state);
   }
 
   get signal(): AbortSignal {

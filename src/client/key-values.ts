@@ -47,14 +47,34 @@ export interface StoredOutcome extends RequestName {
 const encode = (stored: StoredIntent | StoredOutcome) => Buffer.from(JSON.stringify(stored));
 const UTF8 = new TextDecoder();
 
+const FIELDS = new Set([
+  ...["request", "fingerprint", "intent", "resolvesItself"],
+  ...["response", "failure", "unstorable"],
+]);
+
+/** Null: the bytes are a program's own state. */
+function parsed(bytes: Uint8Array): (StoredIntent & StoredOutcome) | null {
+  try {
+    const stored = JSON.parse(UTF8.decode(bytes)) as StoredIntent & StoredOutcome;
+    const isOurs = Number.isInteger(stored.request) && Object.keys(stored).every((name) => FIELDS.has(name));
+    return isOurs ? stored : null;
+  } catch {
+    return null;
+  }
+}
+
 /** A key without a state has had request zero. */
 export function decode(key: string, bytes: Uint8Array | null | undefined): StoredIntent & StoredOutcome {
-  try {
-    return { request: 0, ...(bytes?.length && (JSON.parse(UTF8.decode(bytes)) as object)) };
-  } catch (cause) {
-    const text = `resume key "${key}" has a state or an intent that once() has not stored`;
-    throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, text, { cause });
-  }
+  const stored = bytes?.length ? parsed(bytes) : { request: 0 };
+  if (stored !== null) return stored;
+  const text = `resume key "${key}" has a state or an intent that once() has not stored`;
+  throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, text, { next: "give once() a key of its own" });
+}
+
+const OUTCOME_START = Buffer.from('{"request":');
+
+export function isOutcome(state: Uint8Array): boolean {
+  return OUTCOME_START.equals(state.subarray(0, OUTCOME_START.length)) && parsed(state) !== null;
 }
 
 /** A digest, so that a program may pass a whole request body. */
@@ -123,6 +143,6 @@ export function responseOf(key: string, { request, fingerprint }: RequestName, l
   }
   if (last.failure) throw new RequestFailed(last.failure.message, last.failure.details);
   if (last.unstorable === undefined) return last.response;
-  const text = `request ${request} is done, but its response cannot be stored: ${last.unstorable}`;
+  const text = `request ${request} has ended, but its response cannot be stored: ${last.unstorable}`;
   throw new HoldfastError(ErrorCode.LIMIT_EXCEEDED, text);
 }

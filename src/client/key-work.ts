@@ -8,6 +8,7 @@ import { checkBytes } from "./arguments.js";
 import { isFenced, type KeyCommands, type OwnedKey } from "./key-commands.js";
 import { KeyQueues } from "./key-queues.js";
 import { type Run, Tenure, type TenureHost } from "./key-tenure.js";
+import { isOutcome } from "./key-values.js";
 
 /** Keys without a running function that a server remembers as its own. Any other key costs its next function a claim. */
 const KNOWN_MAX = 10_000;
@@ -24,6 +25,7 @@ export interface Lifetime {
 
 /** What the work needs of its server. */
 export interface WorkServer {
+  readonly usesOnce: boolean;
   leaseLeftMs(): number;
   /** Resolves once the server holds its lease, and can be asked for its keys. */
   ready(atMs: number): Promise<void>;
@@ -61,6 +63,12 @@ export class KeyWork {
       leaseLeftMs: () => server.leaseLeftMs(),
       store: async (tenure, state) => {
         checkBytes("state", state);
+        if (server.usesOnce && (this.#turns.isBusy(tenure.key) || isOutcome(tenure.state)))
+          throw new HoldfastError(
+            ErrorCode.PRECONDITION_FAILED,
+            `resume key "${tenure.key}" has a request of once(), which would run again after this store`,
+            { next: "give once() a key of its own" },
+          );
         // The caller may reuse its buffer, and later functions read this one.
         await server.store(tenure, state?.length ? Buffer.from(state) : NO_STATE);
       },

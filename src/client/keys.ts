@@ -6,7 +6,7 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { LEAVING, MEMBERS_EVERY_MS } from "../wire/lease-term.js";
 import { limits } from "../wire/limits.js";
-import { checkBytes, checkedDeadline, checkFunction, checkText, invalid } from "./arguments.js";
+import { checkBytes, checkedDeadline, checkFunction, checkOptions, checkText, invalid } from "./arguments.js";
 import { CoordinatorLink, type LinkSettings } from "./coordinator-link.js";
 import { EndWatch } from "./end-watch.js";
 import { hasCode, KeyCommands, type OwnedKey } from "./key-commands.js";
@@ -40,6 +40,7 @@ const DURATION_MS_MAX = 2 ** 32 - 1;
 /** A shorter time to live could not be renewed while a function runs. */
 const OWNED_TTL_MS_MIN = 1_000;
 const GRACE_MS = 5_000;
+const DURATIONS = ["deadlineMs", "timeoutMs", "ttlMs"];
 
 /** Time limit of one call. */
 export interface KeyCallOptions {
@@ -124,6 +125,7 @@ export class ResumeKeys {
       onLeaseLost: (error) => this.#lease?.lose(error),
     });
     this.#work = new KeyWork(this.#commands, runtime, {
+      usesOnce: server.resolve !== undefined,
       leaseLeftMs: () => this.leaseLeftMs(),
       ready: async (atMs) => {
         await this.#leased(atMs);
@@ -173,6 +175,9 @@ export class ResumeKeys {
     for (const name of ["intent", "effect"] as const) checkFunction(name, steps?.[name]);
     if (this.#server.resolve === undefined)
       throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, "once() needs the option resolve of connectKeys");
+    // The steps of a numbered request may be any object of the program.
+    for (const given of isNumbered ? [more] : [steps, more])
+      checkOptions(given, ["fingerprint", ...DURATIONS]);
     const options: OnceOptions = { ...steps, ...more };
     const { deadlineMs = this.#settings.deadlineMs } = options;
     const fingerprint = digestOf(options.fingerprint);
@@ -352,6 +357,7 @@ export class ResumeKeys {
   ): Promise<v1.IResumeKeyRecord> {
     checkText("key", key);
     checkBytes("state", state);
+    checkOptions(options, DURATIONS);
     const atMs = this.#deadline(options);
     const claim = { key, state, ...lifetimeOf(options), expectEpoch: options.expectEpoch ?? 0 };
     return this.#work.beforeLeaving(async () => {
@@ -447,14 +453,28 @@ export class ResumeKeys {
   async #leave(options: KeyCallOptions): Promise<void> {
     checkedDeadline(options.deadlineMs ?? 0);
     this.#state = "leaving";
-    await this.#work.leave();
     try {
+      const { deadlineMs = Infinity } = options;
+      const ended = this.#work.leave();
+      if (await (deadlineMs > TIMER_MS_MAX ? ended : within(this.#runtime.scheduler, deadlineMs, ended)))
+        throw new HoldfastError(
+          ErrorCode.DEADLINE_EXCEEDED,
+          "work under a resume key has not ended in time",
+          {
+            next: "end the process, and its keys move",
+          },
+        );
       if (this.#lease === null) return;
       await this.#recallAll(options);
       this.#lease.close();
       const nodeDown = { node: this.#owner.node, incarnation: this.#owner.nodeIncarnation, cause: LEAVING };
       // Any rejection means that this incarnation has ended already.
       await this.#link.call({ command: { nodeDown } }, options.deadlineMs);
+      await (await this.#router)?.drained();
+    } catch (error) {
+      // The keys are still this server's, so the end of its process is still worth a report.
+      this.#endWatch = null;
+      throw error;
     } finally {
       this.close();
     }
@@ -670,6 +690,7 @@ function warn(error: unknown): void {
 }
 
 function ownedLifetimeOf(options: KeyLifetime): Required<KeyLifetime> {
+  checkOptions(options, [...DURATIONS, "graceMs"]);
   const lifetime = lifetimeOf(options);
   if (lifetime.ttlMs === 0 || lifetime.ttlMs >= OWNED_TTL_MS_MIN) return lifetime;
   throw invalid("ttlMs", options.ttlMs, `at least ${OWNED_TTL_MS_MIN}`);

@@ -1,11 +1,13 @@
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { checkedLockTimeout, checkedLockValue, parseLockName, VALUES_NEED_14 } from "../wire/named-locks.js";
-import { checkedDeadline, checkText } from "./arguments.js";
+import { checkedDeadline, checkOptions, checkText } from "./arguments.js";
 import type { SessionEngine } from "./engine.js";
 import { FileLocks } from "./file-lock.js";
 import { LockClaims } from "./lock-claims.js";
 import type { LockLease } from "./lock-lease.js";
 import type { LockHolder, ObserveOptions } from "./lock-observers.js";
+
+const OPTIONS = ["shared", "timeoutMs", "deadlineMs", "signal", "value", "watchdog"];
 
 /** How to take a named lock. */
 export interface NamedLockOptions {
@@ -91,6 +93,7 @@ export class NamedLocks {
   async take(name: string, options: NamedLockOptions, waits: boolean): Promise<GrantedLock | null> {
     const { runtime, settings, info } = this.#engine;
     checkText("name", name);
+    checkOptions(options, OPTIONS);
     const lockName = parseLockName(name);
     const deadlineMs = checkedDeadline(options.deadlineMs ?? (waits ? Infinity : settings.deadlineMs));
     const wanted: LockWanted = {

@@ -71,6 +71,10 @@ function rejectServer(
       ErrorCode.INVALID_ARGUMENT,
       `the record of a file server has at most ${limits.serverRecordBytesMax} bytes, with its labels`,
     );
+  if (proven === null && state.node(name)?.foreign === false)
+    return errorDetail(ErrorCode.INVALID_ARGUMENT, `${name} is the name of one of the cluster's own nodes`, {
+      next: "choose another name for the server",
+    });
   if (proven === null) return null;
   const mayShare = supports(state.cluster(), "sharedCertificates");
   if (name !== proven && (!mayShare || subject.isMemberName(name)))

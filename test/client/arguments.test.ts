@@ -81,6 +81,11 @@ describe("client: arguments that cannot be sent", () => {
     await rejectAtOnce([
       [() => session.stat(`demo:/${LONE}`), /^path is .*lone surrogate/],
       [() => session.lock(LONE), /^name is .*lone surrogate/],
+      [() => session.lock("job", 5_000 as never), /^options is 5000: an object/],
+      [
+        () => session.lock("job", { timeout: 2_000 } as never),
+        /^there is no option timeout: write timeoutMs/,
+      ],
       [() => session.open(`${LONE}:/a`), /^share is /],
       [() => session.open("demo:/a", { fence: 0.5 }), /is 0.5: an integer/],
       [() => session.open("demo:/a", { blob: "text" as never }), /^blob is "text": a Uint8Array/],

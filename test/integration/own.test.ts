@@ -16,6 +16,7 @@ import {
   type ResumeKeys,
   type RoutedKey,
   type RouteOptions,
+  v1,
 } from "../../src/client/index.js";
 import { TestCluster, until } from "./cluster.js";
 import { type Spy, spiedKeys } from "./key-spy.js";
@@ -87,7 +88,7 @@ describe("owned keys, on three nodes", function () {
       assert.ok(await keys.own(group, (key) => key.epoch > epoch && key.state.length === 0));
     });
 
-    it("has a transfer abort every function and wait for the last, which can still store and call once", async () => {
+    it("has a transfer abort every function and wait for the last, which can still call once", async () => {
       const [a, b] = [server("a", { resolve: () => null }).keys, server("b").keys];
       await b.register();
       const [first, second] = [await hold(a), await hold(a)];
@@ -101,15 +102,35 @@ describe("owned keys, on three nodes", function () {
       assert.ok(second.key.signal.aborted);
       assert.equal(await a.once(group, 1, { intent: () => null, effect: () => "paid" }), "paid");
       assert.match(stateOf(second.key), /paid/);
-      await second.key.store(Buffer.from("last"));
+      await assert.rejects(second.key.store(Buffer.from("mine")), hasCode(ErrorCode.PRECONDITION_FAILED));
       second.key.checkLease();
       assert.equal(await ownerOf(b), "a");
       second.end();
       await Promise.all([moved, late]);
-      assert.equal(await b.own(group, stateOf), "last");
+      assert.match(await b.own(group, stateOf), /paid/);
       // This server had registered before it first called own.
       await must("transfer", "--key", group, "--to", `${group}-a`);
       await assert.rejects(b.own(group, stateOf), hasCode(ErrorCode.NOT_OWNER));
+    });
+
+    it("keeps a stored state from once, and from a function that changes its copy", async () => {
+      const { keys } = server("a", { resolve: () => null });
+      await keys.own(group, (key) => key.store(Buffer.from('{"cart":[1]}')));
+      const steps = { intent: () => null, effect: () => assert.fail() };
+      await assert.rejects(keys.once(group, 1, steps), hasCode(ErrorCode.PRECONDITION_FAILED));
+      await keys.own(group, (key) => key.state.fill(0));
+      assert.equal(await keys.own(group, stateOf), '{"cart":[1]}');
+      await assert.rejects(keys.own(group, stateOf, { ttl: 1_000 } as object), /no option ttl: write ttlMs/);
+      const mistaken = server("b", { server: "n1" }).keys;
+      await assert.rejects(mistaken.register(), /n1 is the name of one of the cluster's own nodes/);
+    });
+
+    it("has leave() give a function up at its deadline, and keep the key from peers", async () => {
+      const [a, b] = [server("a").keys, server("b").keys];
+      const { key } = await hold(a);
+      await assert.rejects(a.leave({ deadlineMs: 100 }), hasCode(ErrorCode.DEADLINE_EXCEEDED));
+      assert.throws(key.checkLease, hasCode(ErrorCode.LEASE_LOST));
+      assert.equal(await ownerOf(b), "a");
     });
 
     it("gives several keys to a peer that recalls them at the same time", async () => {
@@ -367,6 +388,36 @@ describe("owned keys, on three nodes", function () {
       await (await fetch(`http://127.0.0.1:${a.port}/`)).text();
       await a.keys.release(group, held?.epoch ?? 0);
       assert.deepEqual([held?.signal.aborted, connection?.destroyed], [true, false]);
+    });
+
+    it("has leave() wait for a forwarded response, which keeps its trailers", async () => {
+      let finish: (() => void) | undefined;
+      const slow: Handler = async (_incoming, response) => {
+        response.write("begun");
+        await new Promise<void>((resolve) => (finish = resolve));
+        response.addTrailers({ checksum: "7" });
+        response.end();
+      };
+      const [a, b] = [await routing("a", slow), await routing("b", slow, { graceMs: WITHIN_MS })];
+      await a.keys.own(group, () => {});
+      const { sent, response } = begin(b);
+      sent.end();
+      const got = await response;
+      let hasLeft = false;
+      const left = b.keys.leave().then(() => (hasLeft = true));
+      await until("b is down", WITHIN_MS, async () => {
+        const asked = { endpoints: cluster.endpoints.split(","), timeoutMs: WITHIN_MS };
+        const { nodes } = await askAny(asked, "ListNodes");
+        return !nodes.some(({ name, status }) => name === `${group}-b` && status === v1.NodeStatus.NODE_UP);
+      });
+      assert.equal(hasLeft, false);
+      finish?.();
+      assert.deepEqual([await text(got), got.trailers["checksum"], await left], ["begun", "7", true]);
+    });
+
+    it("responds with 500 for a state that can never be stored", async () => {
+      const a = await routing("a", (_incoming, _response, key) => key?.store(Buffer.alloc(70_000)));
+      assert.equal((await ask(a)).status, 500);
     });
 
     it("believes no client that claims to be a peer", async () => {

@@ -148,6 +148,7 @@ describe("the watchdog of a program", function () {
     const child = job("moved", "trap 'echo terminated; exit 0' TERM; echo; while sleep 0.1; do :; done");
     const end = ended(child);
     await once(child.stdout as NodeJS.ReadableStream, "data");
+    assert.equal((await cluster.items("locks", "--path", "moved")).length, 1);
     const alone = await cluster.cli("transfer", "--lock", "moved");
     assert.match(alone.stderr, /nobody waits for lock moved.*nothing was changed/);
     assert.equal(alone.code, 6);

@@ -15,7 +15,7 @@ describe("the calls that the lean world has to make", () => {
   it("cover each RPC for clients", () => {
     const unary = Object.keys(services.FileService).filter((rpc) => !isCallOfStream(rpc));
     assert.deepEqual(unary, ["Session", "OpenSession", "ResumeSession", "Call"], "these carry other calls");
-    // The service makes attach, open, lock, ping and close_session. Its own code is not simulated.
-    assert.deepEqual(Object.keys(services.Locks), ["Acquire", "Renew", "Release"]);
+    // named-lock-caller.ts makes the first three. The last changes nothing.
+    assert.deepEqual(Object.keys(services.Locks), ["Acquire", "Renew", "Release", "Observe"]);
   });
 });
