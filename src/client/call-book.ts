@@ -99,7 +99,7 @@ export class CallBook implements CallTaker, QueueOwner {
     this.#owner.idleness.used(nowMs);
     const call = new Call(this.#nextId++, spec, nowMs + deadlineMs, begunAtMs ?? nowMs);
     call.uncertain = mayHaveHappened;
-    if (begunAtMs !== undefined) this.#owner.continues(begunAtMs);
+    if (begunAtMs !== undefined && !spec.blocking) this.#owner.continues(begunAtMs);
     const signal = spec.options?.signal;
     if (signal !== undefined) this.#heedSignal(call, signal);
     if (call.stage === "settled") return call.promise;

@@ -135,7 +135,9 @@ export class Channel implements SessionChannel {
       return copyOf(await this.run(request, id, scope), { id });
     } catch (thrown) {
       const error = this.detail(thrown);
-      if (this.owned !== null) this.core.rejectedOpens.note(this.owned.id, request, error);
+      if (this.owned === null) return { id, error };
+      this.core.rejectedOpens.note(this.owned.id, request, error);
+      this.core.pauses.noteRejection(this.owned.id, error);
       return { id, error };
     } finally {
       responded?.();

@@ -1,12 +1,14 @@
 import assert from "node:assert/strict";
+import { failoverRow } from "../../src/admin/failovers.js";
 import type { Handle, Session } from "../../src/client/index.js";
 import type { ClusterNode } from "../simulation/cluster-world/cluster-node.js";
-import type { v1 } from "../../src/wire/index.js";
+import { v1 } from "../../src/wire/index.js";
 import { repeats, seedOr } from "../soak.js";
 import { TransferWorld } from "./transfer-world.js";
 
 const SEED = seedOr(1);
 const SEEDS = Number(process.env["RUNS"] ?? repeats(1, 2));
+const RANGE = { offset: 0, length: 1 };
 
 /** What is on record, and some of its phases in milliseconds. */
 interface Recorded {
@@ -96,6 +98,53 @@ describe(`flight recorder: its phases add up to what a client saw (SEED=${SEED})
     );
     assert.deepEqual([record.kind, detectMs, electMs], ["transfer", 0, 0]);
   });
+
+  /** Each has the holder take a lock, and returns how the waiter waits for it. */
+  const byName = (name: string) => async (holder: Session, waiter: Session) => {
+    const lock = await holder.lock(name);
+    return { wait: () => waiter.lock(name), release: () => lock.release() };
+  };
+  const byRange =
+    (wait: (handle: Handle) => Promise<unknown>) => async (holder: Session, waiter: Session) => {
+      const held = await holder.open("ca:/ledger", { disposition: "create" });
+      await held.lock(RANGE);
+      const wanted = await waiter.open("ca:/ledger");
+      return { wait: () => wait(wanted), release: () => held.unlock(RANGE) };
+    };
+  const waits = (world: TransferWorld) => ({
+    "a named lock": byName("job"),
+    "the lock of a file": byName("ca:/job"),
+    "a range": byRange((handle) => handle.lock(RANGE)),
+    "a range, by trying again and again": byRange(async (handle) => {
+      while (!(await handle.tryLock(RANGE))) await world.pass(100);
+    }),
+  });
+
+  for (const what of [
+    "a named lock",
+    "the lock of a file",
+    "a range",
+    "a range, by trying again and again",
+  ] as const)
+    forEachSeed(`a wait for ${what} is no pause`, (seed) => {
+      const world = new TransferWorld(seed);
+      const run = async () => {
+        await world.startMoving();
+        const [holder, waiter] = [await world.library("holder"), await world.library("waiter")];
+        const { wait, release } = await waits(world)[what](holder, waiter);
+        const waiting = wait();
+        await world.pass(1_000);
+        const to = world.nodes.find(({ name }) => name !== waiter.owner)?.name ?? "";
+        await world.transfer({ sessionId: waiter.id, to });
+        await world.pass(3_000);
+        await release();
+        await waiting;
+        await world.pass(1_000);
+        const row = failoverRow(new v1.FailoverRecord([...world.state.failovers()].at(-1)));
+        assert.ok(row.measured === 1 && row.pauseMs < 1_000, JSON.stringify(row));
+      };
+      return world.drive(run());
+    });
 
   for (const how of ["killed", "stopped"] as const) {
     const end = (node: ClusterNode) => (how === "killed" ? node.crash(false) : node.pause(true));

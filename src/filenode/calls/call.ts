@@ -189,6 +189,8 @@ export async function executeToEnd(
     // The session may have left while the command was in flight, and the event that ends the wait goes to its new owner.
     if (call.session.gone) core.pending.sessionLeft(call.session.id);
     call.onParked?.();
+    // From here on the client waits for the lock's holder, which is no part of the pause of a move.
+    if (command.lock) core.pauses.noteResponse(call.session.id);
     if (call.cancelled) await cancelParked(core, call, call.callerGone);
     const done = await whileNotInFlight(call, () => end);
     call.parkedId = 0;

@@ -1,6 +1,7 @@
 import type { CoordinatorClient } from "../../coordinator/api.js";
 import type { Runtime } from "../../runtime/api.js";
 import { BoundedMap } from "../../runtime/bounded-map.js";
+import { ErrorCode } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 
@@ -134,6 +135,12 @@ export class Pauses {
   /** A call of the session has got its response. */
   noteResponse(sessionId: number): void {
     if (this.arrivals.size > 0) this.respondedAt(sessionId, this.env.runtime.clock.monotonicMs());
+  }
+
+  /** A client that tries again and again for what another one holds is served, and would never be idle. */
+  noteRejection(sessionId: number, { code }: v1.IErrorDetail): void {
+    if (code === ErrorCode.LOCK_NOT_GRANTED || code === ErrorCode.SHARING_VIOLATION)
+      this.noteResponse(sessionId);
   }
 
   private respondedAt(sessionId: number, atMs: number): void {
