@@ -513,6 +513,7 @@ export const CONSOLE_ROUTES = {
   // Not for a pass: it could set a password, which outlasts it.
   "POST /user": ["password"],
   "GET /shares": OF_PAGES,
+  "GET /share-removal": OF_PAGES,
   "GET /directories": OF_PAGES,
   "GET /space": OF_PAGES,
   // Nor this: it could open a share to others.

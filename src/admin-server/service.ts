@@ -73,7 +73,12 @@ export function adminHandlers(parts: AdminParts): UntypedServiceImplementation {
     ListLocks: unary(read((request, view) => listLocks(replica.state, request, view, othersFirst))),
     ListWaits: unary(
       read((_request, view) => {
-        const { waits } = listWaits(replica.state, parts.rejectedOpens(), parts.clock.monotonicMs());
+        const { waits } = listWaits(
+          replica.state,
+          parts.rejectedOpens(),
+          parts.clock.monotonicMs(),
+          replica.clusterTimeMs(),
+        );
         return { waits: waits?.filter(view.has) ?? [] };
       }),
     ),

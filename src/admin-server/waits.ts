@@ -12,23 +12,27 @@ const LOCK_WAITS_SHOWN = 2_000;
 
 /**
  * Blocked clients and the holders that block them: calls blocked in the log, and opens that this node rejected and that are
- * being retried.
+ * being retried. `nowMs` is of this node's monotonic clock, as are the times of `rejected`.
  */
 export function listWaits(
   state: StateView,
   rejected: readonly RejectedOpen[],
   nowMs: number,
+  clusterTimeMs: number,
 ): v1.IListWaitsReply {
   const shares = state.cluster().shares.map(({ name }) => name ?? "");
   const parked = [...state.pending()].map((pending) => {
     const { sessionId, share, path, fileId, waitsFor } = pending;
     const [element] = decodeCommand(pending.command).lock?.elements ?? [];
+    // The log has no time for a blocked call, but the handle of a file's lock was opened for this wait.
+    const handle = element && state.handle(pending.handleId);
     return {
       ...waiter(state, sessionId),
       ...(element && {
         lock: { offset: element.offset, length: element.length, exclusive: element.exclusive },
         clientName: state.session(sessionId)?.clientName ?? "",
       }),
+      ...(handle?.locksOnly && { sinceMs: ageOf(handle, clusterTimeMs) }),
       share,
       path,
       why: rewordEvent(waitsFor, shares),
@@ -45,11 +49,17 @@ export function listWaits(
     holders: holders(state, share, path, sessionId),
   }));
   // A rejected client without holders has merely not retried yet.
-  return { waits: [...parked, ...lockWaits(state), ...asking.filter((wait) => wait.holders.length > 0)] };
+  return {
+    waits: [
+      ...parked,
+      ...lockWaits(state, clusterTimeMs),
+      ...asking.filter((wait) => wait.holders.length > 0),
+    ],
+  };
 }
 
 /** The waiters for named locks, in the order of their turns. */
-function lockWaits(state: StateView): v1.IWait[] {
+function lockWaits(state: StateView, clusterTimeMs: number): v1.IWait[] {
   const waits: v1.IWait[] = [];
   for (const claim of state.lockClaims()) {
     if (claim.token !== 0 || claim.away) continue;
@@ -68,11 +78,16 @@ function lockWaits(state: StateView): v1.IWait[] {
       share,
       path,
       why: `a lock on ${share}:${path}`,
+      sinceMs: ageOf(claim, clusterTimeMs),
       holders: held,
     };
     if (waits.push(wait) === LOCK_WAITS_SHOWN) break;
   }
   return waits;
+}
+
+function ageOf({ openedMs }: { readonly openedMs: number }, clusterTimeMs: number): number {
+  return Math.max(0, Math.round(clusterTimeMs - openedMs));
 }
 
 function waiter(state: StateView, sessionId: number): { sessionId: number; who: string } {

@@ -1,6 +1,7 @@
 /** The checks that compare nodes, and the verdict on a cluster. `status`, the console and every node run the same ones. */
 import { CLUSTER, completed, type Condition, condition, ofNode, SEVERITIES } from "../wire/conditions.js";
 import { duration } from "../wire/format.js";
+import { LOCAL_CLUSTER_ID } from "../wire/local-cluster-id.js";
 import { type AskedCluster, askAny, within } from "./ask.js";
 import { collectStatus, hasQuorum, LOOK_MS, type StatusRow } from "./status.js";
 import { servesFiles } from "../wire/serves-files.js";
@@ -65,7 +66,7 @@ export function conditionsAcross(seen: Observation): Condition[] {
   return [
     ...availability(seen),
     ...(seen.quorum ? unservedClients(seen.registered) : []),
-    ...rows.flatMap((row) => absence(row, seen.quorum)),
+    ...rows.flatMap((row) => absence(row, seen)),
     ...mixedClusters(rows),
     ...virtualIpConditions(rows),
     ...pause(rows),
@@ -115,14 +116,18 @@ function availability(seen: Observation): Condition[] {
   return [condition("NO_NODE_SERVES", "no node serves files: clients wait", CLUSTER)];
 }
 
-function absence(row: StatusRow, quorum: boolean): Condition[] {
+function absence(row: StatusRow, { rows, quorum }: Observation): Condition[] {
   const { node, address, error } = row;
   if (isNowhere(row)) {
     const text = `no response from ${address}, and the cluster has no node there`;
     return quorum ? [condition("ENDPOINT_UNKNOWN", text, `address/${address}`)] : [];
   }
-  if (error !== null)
-    return [condition("NODE_UNREACHABLE", `${node} does not respond: ${error}`, ofNode(node))];
+  if (error !== null) {
+    // The nodes of `holdfast up` are no services of systemd.
+    const isOfUp = address.startsWith("127.") && rows.some(({ clusterId }) => clusterId === LOCAL_CLUSTER_ID);
+    const next = isOfUp ? "start it again, with the command that holdfast up has printed" : "";
+    return [condition("NODE_UNREACHABLE", `${node} does not respond: ${error}`, ofNode(node), next)];
+  }
   // A node that is unhealthy for any other reason reports an error.
   const isStopping = row.health !== "ok" && row.errors.length === 0;
   return isStopping ? [condition("NODE_STOPPING", `${node} is stopping`, ofNode(node))] : [];

@@ -1,5 +1,6 @@
 import { join } from "node:path";
 import { stringify } from "yaml";
+import { LOCAL_CLUSTER_ID } from "../wire/local-cluster-id.js";
 
 /** One node of a cluster on this host. */
 export interface LocalNode {
@@ -71,7 +72,7 @@ export function localConfig(
     {
       name: node.name,
       cluster: {
-        id: "local",
+        id: LOCAL_CLUSTER_ID,
         members: nodes.map(({ name, raftId, grpc, http }) => ({ name, raftId, grpc, http })),
       },
       data: node.data,

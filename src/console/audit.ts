@@ -17,6 +17,9 @@ const ACTIONS: Readonly<Record<string, string>> = {
   "GET /audit": "read-audit",
 };
 
+/** The page begins no download whose pass was rejected. */
+const REJECTED_AS: Readonly<Record<string, string>> = { "GET /download-pass": "open-read" };
+
 /** A request that has ended. The nodes that did the work note it too, but see only this node's address. */
 export interface Served {
   readonly person: string;
@@ -33,7 +36,7 @@ export function auditRequest(
   error?: HoldfastError,
 ): void {
   const result = resultOf(error);
-  const action = ACTIONS[route] ?? (result === "refused" ? route : null);
+  const action = ACTIONS[route] ?? (result === "refused" ? (REJECTED_AS[route] ?? route) : null);
   if (action === null) return;
   const [, share, path] = /^([^:]*):\/*(.*)$/s.exec(url.searchParams.get("path") ?? "") ?? [];
   audit.note({

@@ -11,7 +11,7 @@ import type { StatusRow } from "../admin/status.js";
 import { heldBy, virtualIpOf } from "../admin/virtual-ip.js";
 import { headlineOf } from "./headline.js";
 import { HOUR_MS, LANE_KINDS, lanes } from "./lanes.js";
-import { moveView } from "./moves.js";
+import { LOCK_RECALLED, lockTransfers, moveView } from "./moves.js";
 import type { NodeView, Picture, WaitView } from "./picture.js";
 import { serverViews } from "./servers.js";
 import { shareViews } from "./shares.js";
@@ -36,12 +36,18 @@ export class Collector {
   private events: readonly EventRow[] = [];
   private eventsAtMs = -Infinity;
   private eventsFor = "";
+  private changes = 0;
   private forbidden = "";
   private hasFiles = true;
-  /** Since when clients wait for which the nodes know no beginning. */
+  /** The earliest beginning that is known of each wait. A node knows none of some, and loses others with a failover. */
   private readonly waitingSince = new Map<string, number>();
 
   constructor(private readonly context: AskedCluster) {}
+
+  /** Something was changed: the next picture has its event. */
+  outdated(): void {
+    this.changes += 1;
+  }
 
   async picture(): Promise<Picture> {
     const { context } = this;
@@ -100,11 +106,13 @@ export class Collector {
       sharesDigest: [...new Set(rows.map(({ sharesDigest }) => sharesDigest))].join(),
       domains: rows.flatMap(({ node, domain }) => (domain === null ? [] : [{ node, ...domain }])),
       waits,
-      moves,
+      moves: [...moves, ...lockTransfers(this.events).filter(({ atMs }) => nowMs - atMs < HOUR_MS)]
+        .sort((a, b) => b.atMs - a.atMs)
+        .slice(0, MOVES_SHOWN),
       servers,
       lanes: lanes(
         nodes.map(({ name, state, leads, upMs }) => ({ name, up: state !== "down", leads, upMs })),
-        this.events,
+        this.events.filter(({ kind }) => kind !== LOCK_RECALLED),
         nowMs,
       ),
       quorum,
@@ -132,11 +140,12 @@ export class Collector {
       if (!("value" in response)) continue;
       for (const wait of response.value.waits) {
         const key = `${wait.sessionId} ${wait.share}:${wait.path}`;
-        if (!this.waitingSince.has(key)) this.waitingSince.set(key, nowMs);
-        const seenMs = nowMs - (this.waitingSince.get(key) ?? nowMs);
-        found.set(key, waitView(key, wait, Math.max(wait.sinceMs, seenMs)));
+        const beganMs = Math.min(this.waitingSince.get(key) ?? nowMs, nowMs - wait.sinceMs);
+        this.waitingSince.set(key, beganMs);
+        found.set(key, waitView(key, wait, nowMs - beganMs));
       }
     }
+    if (!responses.some((response) => "value" in response)) return [];
     for (const key of this.waitingSince.keys()) if (!found.has(key)) this.waitingSince.delete(key);
     return [...found.values()].sort((a, b) => b.sinceMs - a.sinceMs);
   }
@@ -147,9 +156,9 @@ export class Collector {
     lastMove: string,
     nowMs: number,
   ): Promise<void> {
-    const present = `${lastMove} ${nodes.map(({ name, state, leads }) => `${name}${state}${leads}`).join()}`;
+    const present = `${lastMove} ${this.changes} ${nodes.map(({ name, state, leads }) => `${name}${state}${leads}`).join()}`;
     if (present === this.eventsFor && nowMs - this.eventsAtMs < EVENTS_EVERY_MS) return;
-    const told = await eventsOfAll(asked, { kinds: LANE_KINDS, limit: EVENTS_MAX });
+    const told = await eventsOfAll(asked, { kinds: [...LANE_KINDS, LOCK_RECALLED], limit: EVENTS_MAX });
     this.events = merge(told.flatMap((each) => ("value" in each ? [each.value.rows] : [])));
     this.eventsFor = present;
     this.eventsAtMs = nowMs;

@@ -1,7 +1,9 @@
 import type { Decoded } from "../wire/decoded.js";
 import type { v1 } from "../wire/index.js";
 import { type FailoverRow, failoverRow, pauseText } from "../admin/failovers.js";
+import type { EventRow } from "../admin/merge-events.js";
 import { count, fineDuration } from "../wire/format.js";
+import { BUILT_IN_SHARE, lockPath } from "../wire/named-locks.js";
 import { list } from "./headline.js";
 import type { MoveView, Phase } from "./picture.js";
 
@@ -32,6 +34,29 @@ export function moveView(record: Decoded<v1.IFailoverRecord>, isOfServer = false
     pause: pauseText(row),
     phases: phasesOf(row),
   };
+}
+
+export const LOCK_RECALLED = "lock-recalled";
+/** The text of that event. It is replicated, so it does not change. */
+const RECALL = /^lock (.*?) was (recalled|revoked)(?: by (.*?))?(?:: (.*))?$/s;
+
+/** The transfers of named locks, which have no record but their events. Shared holders have an event each. */
+export function lockTransfers(events: readonly EventRow[]): MoveView[] {
+  const recalls = events.filter(({ kind }) => kind === LOCK_RECALLED);
+  return [...new Map(recalls.map((row) => [row.revision, row])).values()].map(({ revision, time, text }) => {
+    const [, file = "", how = "", who = "", reason] = RECALL.exec(text) ?? [];
+    return {
+      id: `lock ${revision}`,
+      atMs: Date.parse(time ?? "") || 0,
+      from: [],
+      what: `Lock ${file.replace(`${BUILT_IN_SHARE}:/${lockPath("")}`, "")} was ${how}`,
+      where: how === "revoked" ? "Its holder's renewals were ended." : "Its holder was asked to release it.",
+      cause: [userIn(who) || "operator", reason].filter(Boolean).join(": "),
+      pauseMs: 0,
+      pause: "-",
+      phases: [],
+    };
+  });
 }
 
 const userIn = (principal: string) => principal.replace(/^user:/, "");

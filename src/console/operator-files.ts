@@ -26,13 +26,13 @@ export class OperatorFiles {
     }
   }
 
-  /** Whether the path is in a share with modes. False for a console without an operator's certificate. */
-  async hasModes(path: string): Promise<boolean> {
-    if (path === "") return false;
+  /** The settings of the path's share. Empty for a console without an operator's certificate. */
+  async settingsAt(path: string): Promise<{ readonly modes?: boolean; readonly snapshots?: string }> {
+    if (path === "") return {};
     const key = shareKey(parsePath(path).share);
     const reply = await askAny(this.cluster, "ListShares", { stale: true }).catch(() => null);
     const settings = reply?.shares.find(({ name }) => shareKey(name) === key)?.settings ?? "{}";
-    return (JSON.parse(settings) as { modes?: boolean }).modes === true;
+    return JSON.parse(settings) as object;
   }
 
   list(path: string): Promise<DirectoryListing> {

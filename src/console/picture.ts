@@ -176,7 +176,7 @@ export interface Holder {
   readonly who: string;
 }
 
-/** Sessions that went from one node to others. */
+/** Sessions or keys that went from one owner to others, or the transfer of a named lock. */
 export interface MoveView {
   readonly id: string;
   readonly atMs: number;
@@ -301,6 +301,8 @@ export interface DirectoryListing {
   readonly more: boolean;
   /** Of the directory itself, on a share with modes. */
   readonly permissions?: PermissionsView;
+  /** Whether its share has snapshots, from which the viewer may restore. */
+  readonly hasSnapshots?: boolean;
 }
 
 /** As shown or typed. In a `ShareChange` that turns modes on, they are for the share's root. */

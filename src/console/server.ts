@@ -23,7 +23,7 @@ import { OperatorFiles } from "./operator-files.js";
 import type { Change, Picture, ShareChange, TreeChanged, UserChange, WalkLine } from "./picture.js";
 import { recentAudit } from "./recent-audit.js";
 import { type OpenSession, ShareFiles } from "./share-files.js";
-import { changeShare, listDirectories, listShares, listSpace } from "./shares.js";
+import { changeShare, checkRemoval, listDirectories, listShares, listSpace } from "./shares.js";
 import { changeUser, listUsers } from "./users.js";
 
 /** From one look at the cluster to the next while a page is open. */
@@ -169,7 +169,7 @@ export class ConsoleServer {
     const path = url.searchParams.get("path") ?? "";
     // With modes, an operator's own account could not even remove a home that she has just made.
     const withRights = async <T>(use: (session: Session) => Promise<T>) => {
-      if (!(await asOperator.hasModes(path))) return use(await files.connected());
+      if (!(await asOperator.settingsAt(path)).modes) return use(await files.connected());
       if (visitor.credential === "password") return asOperator.withTree(({ session }) => use(session));
       return use(await files.connected()).catch((error: unknown) => {
         throw HoldfastError.from(error).code === ErrorCode.ACCESS_DENIED ? needsPassword() : error;
@@ -186,6 +186,8 @@ export class ConsoleServer {
       case "GET /pass":
         return json(response, { pass: visitor.pass() });
       case "GET /download-pass":
+        // A browser does not show why a download has failed, so the page asks here first.
+        await files.checkDownload(path);
         return json(response, { pass: visitor.pass(path) });
       case "GET /open-files": {
         const word = url.searchParams.get("word") ?? "";
@@ -195,8 +197,13 @@ export class ConsoleServer {
       }
       case "GET /locks-and-keys":
         return json(response, await findLocksAndKeys(context, url.searchParams.get("word") ?? ""));
-      case "GET /folder":
-        return json(response, await ((await asOperator.hasModes(path)) ? asOperator : files).list(path));
+      case "GET /folder": {
+        const { modes, snapshots } = await asOperator.settingsAt(path);
+        return json(response, {
+          ...(await (modes ? asOperator : files).list(path)),
+          hasSnapshots: !!snapshots,
+        });
+      }
       case "GET /acl":
         return json(response, await aclOf(await files.connected(), path, files.names));
       case "GET /versions":
@@ -246,6 +253,7 @@ export class ConsoleServer {
         served.details = { kind: change.kind, target: change.target, reason: change.reason };
         served.details = { ...served.details, ...(await carryOut(context, change, person)) };
         this.open.outdated();
+        this.collector.outdated();
         return json(response, {});
       }
       case "GET /users":
@@ -262,6 +270,9 @@ export class ConsoleServer {
       }
       case "GET /shares":
         return json(response, await listShares(context, files.names));
+      case "GET /share-removal":
+        await checkRemoval(context, url.searchParams.get("name") ?? "");
+        return json(response, {});
       case "GET /directories":
         return json(response, await listDirectories(context, url.searchParams.get("in") ?? ""));
       case "GET /space":

@@ -44,6 +44,16 @@ export class ShareFiles {
     return { entries, more: false };
   }
 
+  /** Throws what the beginning of a download would. */
+  async checkDownload(path: string): Promise<void> {
+    const file = new ReopenedFile(await this.connected(), path, () => this.reconnects);
+    try {
+      await file.stat();
+    } finally {
+      await file.close();
+    }
+  }
+
   async download(path: string, request: IncomingMessage, response: ServerResponse): Promise<void> {
     const file = new ReopenedFile(await this.connected(), path, () => this.reconnects);
     try {

@@ -121,6 +121,13 @@ export async function listSpace(cluster: AskedCluster): Promise<SpaceView[]> {
   ];
 }
 
+/** Throws what a removal of the share would now, and changes nothing. */
+export async function checkRemoval(cluster: AskedCluster, name: string): Promise<void> {
+  await harmsOfShareChange(cluster, { action: "remove", name, settings: {} }).catch((error: unknown) => {
+    throw inFormWords(error, {});
+  });
+}
+
 /** Does what `holdfast shares` does. */
 export async function changeShare(
   cluster: AskedCluster,

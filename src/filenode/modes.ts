@@ -249,7 +249,7 @@ export class ModePermissions implements Permissions {
 
   private denied(path: string, verb: string, refusal: Refusal = null): HoldfastError {
     const isNobody = this.who === rules.NOBODY;
-    const user = isNobody ? "nobody" : `uid ${this.who.uid}`;
+    const user = isNobody ? "a user without a uid" : `uid ${this.who.uid}`;
     return new HoldfastError(ErrorCode.ACCESS_DENIED, `${user} may not ${verb} /${path}`, {
       errno: refusal ?? "EACCES",
       next: isNobody

@@ -36,6 +36,19 @@ describe("the health of a cluster", () => {
     assert.deepEqual([judged(true), judged(false)], ["healthy", "unavailable NO_NODE_SERVES"]);
   });
 
+  it("advises systemctl for a dead node, but not under holdfast up", () => {
+    const next = (address: string, clusterId: string) => {
+      const rows = [
+        statusRow({ name: "n1", address, error: new HoldfastError(ErrorCode.NOT_READY, "refused") }),
+        statusRow({ name: "n2", address: "", value: { health: "ok", clusterId } }),
+      ];
+      return judge([], { rows }).conditions[0]?.next ?? "";
+    };
+    assert.match(next("127.0.0.1:7401", "local"), /that holdfast up has printed$/);
+    assert.match(next("127.0.0.1:7401", "office"), /^systemctl/);
+    assert.match(next("10.0.0.1:7401", "local"), /^systemctl/);
+  });
+
   const UP = v1.NodeStatus.NODE_UP;
   const judgeLog = (...nodes: (v1.INodeRecord & { keys?: number })[]) =>
     judge([{}], { registered: nodes.map((node) => ({ node, keys: node.keys ?? 0 })) });

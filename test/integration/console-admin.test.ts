@@ -595,6 +595,7 @@ describe("a share's whole life in the console of up --nfs", function () {
     await turnTo("Files");
     await row("plans").getByRole("link").click();
     await row("c.txt").waitFor();
+    assert.ok(await page.getByRole("button", { name: "Restore…" }).isHidden(), "it has no snapshots");
     await page
       .locator("input[type=file]")
       .setInputFiles(names.map((name) => ({ name, mimeType: "", buffer: Buffer.from("new") })));
@@ -734,5 +735,67 @@ describe("a share's whole life in the console of up --nfs", function () {
     await press("Restore");
     await untilChanged();
     assert.equal(readFileSync(root("home", "anna", "thesis"), "utf8"), "text");
+  });
+
+  it("says why an operator without a uid can neither download nor upload, and when she needs her password", async () => {
+    await row("thesis").getByRole("link").click();
+    await dialog()
+      .getByText(/^a user without a uid may not search/)
+      .waitFor();
+    await press("Close");
+    await page
+      .locator("input[type=file]")
+      .setInputFiles({ name: "new", mimeType: "", buffer: Buffer.from("new") });
+    await page.getByRole("heading", { name: "new was not uploaded" }).waitFor();
+    await dialog()
+      .getByText(/^a user without a uid may not .*give your account a uid/)
+      .waitFor();
+    await press("Close");
+
+    // A tab that has switched nodes has only a pass.
+    const { pass } = await page.evaluate<{ pass: string }>('fetch("/pass").then((each) => each.json())');
+    const { origin } = new URL(page.url());
+    const removal = await fetch(`${origin}/file?path=home:/anna/thesis&pass=${pass}`, {
+      method: "DELETE",
+      headers: { origin, "x-holdfast-console": "1" },
+    });
+    assert.match(await removal.text(), /this needs your password.*Sign in/);
+  });
+
+  it("links a name of one space, and tells what a delete, an empty form and a cancelled change do", async () => {
+    mkdirSync(root("home", "anna", " "));
+    await page.reload();
+    const spaced = page.locator('tr[data-key=" "]');
+    await spaced.getByRole("link", { name: "“ ”" }).waitFor();
+    await spaced.getByRole("button", { name: "Delete" }).click();
+    await dialog().getByText("Only an empty directory can be deleted.").waitFor();
+    await press("Cancel");
+    await spaced.getByRole("button", { name: "Permissions…" }).click();
+    await press("Save");
+    assert.equal(await rejection(), "Type an owner, a group or a mode.");
+    // The request is held, as if the tree were large.
+    await page.route(/\/permissions\?/, () => undefined);
+    await field("Mode").fill("700");
+    await press("Save");
+    await press("Cancel");
+    await page.getByText("It was stopped, and is done only in part.").waitFor();
+  });
+
+  it("has the audit log on, with the download that was denied", async () => {
+    await turnTo("Audit");
+    await row(/democonsole.*n1refused.*open-read.*home:\/anna\/thesis/).waitFor();
+  });
+
+  it("says what a new password of your own ends, and then asks you to sign in again", async () => {
+    await turnTo("Users");
+    await row("demo").getByRole("button", { name: "Set password…" }).click();
+    await dialog().getByText("WebDAV tokens stay valid.").waitFor();
+    for (const input of await dialog().locator("input").all()) await input.fill(PASSWORD);
+    await press("Set password");
+    const said = page.getByText("Your login has ended. Reload the page, and sign in again.").first();
+    // This node may learn of the password only after the page has read the users again.
+    const isSaid = async () =>
+      (await said.isVisible()) || void (await page.evaluate('dispatchEvent(new Event("hashchange"))'));
+    await until("the page asks for a new login", WITHIN_MS, isSaid, 1_000);
   });
 });

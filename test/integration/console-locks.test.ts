@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { appendFileSync, existsSync, writeFileSync } from "node:fs";
+import { appendFileSync, existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import type { Browser, Page } from "playwright-core";
@@ -179,6 +179,10 @@ describe("the console's locks and keys, its questions, and its bad news", functi
     await row(/cron.*gone/).waitFor();
     await page.mouse.move(0, 0);
     await row("cron").waitFor({ state: "detached" });
+    await turnTo("Cluster");
+    await page.locator(".move", { hasText: /Lock cron was recalled\..*release it\.demo-$/ }).waitFor();
+    await page.locator(".move", { hasText: /Lock cron was revoked\..*demo: it hangs/ }).waitFor();
+    assert.match((await cluster.cli("events")).stdout, /\/cron was revoked by user:demo: it hangs$/m);
   });
 
   it("names the handle that a move closes: in the dialog, at a terminal and in the record", async () => {
@@ -207,6 +211,33 @@ describe("the console's locks and keys, its questions, and its bad news", functi
     });
   });
 
+  it("keeps the row of a closed file under the pointer, and names the file in the audit line of a close", async () => {
+    const session = await client("viewer");
+    const own = await session.open("demo:/own.txt", { disposition: "create" });
+    await session.open("demo:/stuck.txt", { disposition: "create" });
+    // A search gets a new list sooner than the page's own refresh does.
+    await until(
+      "both are listed",
+      WITHIN_MS,
+      async () => {
+        await page.getByRole("searchbox").fill("viewe");
+        await page.getByRole("searchbox").fill("viewer");
+        return row("stuck.txt").isVisible();
+      },
+      300,
+    );
+    await row("own.txt").locator(".actions").hover();
+    await own.close();
+    await row(/own\.txtclosed/)
+      .getByRole("button", { name: "Close…", disabled: true })
+      .waitFor();
+    await click("stuck.txt", "Close…");
+    await press("Close the file");
+    const audit = () => readFileSync(join(cluster.node("n1").data, "audit"), "utf8");
+    await until("the close is in the log", WITHIN_MS, () => audit().includes('"kind":"close"'));
+    assert.match(audit(), /"kind":"close".*"file":"demo:\/stuck\.txt"/);
+  });
+
   it("names the files that a share's change closes, and those that keep it from being removed", async () => {
     const session = await client("editor");
     await session.open("demo:/read.txt", { disposition: "open-if" }).then((handle) => handle.close());
@@ -220,10 +251,10 @@ describe("the console's locks and keys, its questions, and its bad news", functi
     assert.doesNotMatch(said, /read\.txt/);
     await turnTo("Shares");
     await click("demo", "Remove…");
+    const hasText = /draft\.txt of editor is open.*both its Users and its Writers/;
+    await dialog().getByRole("status").filter({ hasText }).waitFor();
     await press("Remove");
-    await dialog()
-      .getByText(/draft\.txt of editor is open.*both its Users and its Writers/)
-      .waitFor();
+    await dialog().getByRole("alert").filter({ hasText }).waitFor();
     await press("Cancel");
     await click("demo", "Change…");
     await dialog()

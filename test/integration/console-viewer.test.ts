@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { appendFileSync, existsSync, readFileSync } from "node:fs";
+import { appendFileSync, existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Browser, Page } from "playwright-core";
+import { localConfig } from "../../src/cli/local-cluster.js";
 import { connect } from "../../src/client/index.js";
 import { type CertificateFiles, TestAuthority } from "./certificates.js";
 import { bin, TestCluster } from "./cluster.js";
@@ -47,9 +48,9 @@ describe("holdfast console where operators are told apart", function () {
     await cluster?.destroy();
   });
 
-  async function visitAs(files?: CertificateFiles): Promise<void> {
+  async function visitAs(files?: CertificateFiles, endpoints = cluster.endpoints): Promise<void> {
     const tls = files ? ["--tls-ca", files.ca, "--tls-cert", files.cert, "--tls-key", files.key] : [];
-    const args = [bin, "--endpoints", cluster.endpoints, ...tls, "console", "--no-browser"];
+    const args = [bin, "--endpoints", endpoints, ...tls, "console", "--no-browser"];
     const command = spawn(process.execPath, args, { stdio: ["ignore", "pipe", "ignore"] });
     commands.push(command);
     const [address] = await once(command.stdout, "data");
@@ -111,5 +112,21 @@ describe("holdfast console where operators are told apart", function () {
     await visitAs();
     await page.getByRole("heading", { name: "No node responds." }).waitFor();
     await page.getByText(/TLS|certificate/).waitFor();
+  });
+
+  it("hides the pages for files on coordinators alone", async () => {
+    const alone = await TestCluster.create(1);
+    try {
+      const node = alone.node("n1");
+      writeFileSync(node.config, `${localConfig(node, alone.nodes, [])}roles: [coordinator]\n`);
+      alone.startAll();
+      await alone.untilReady();
+      await visitAs(undefined, alone.endpoints);
+      await page.getByRole("heading", { name: "n1 is up." }).waitFor();
+      const pages = await page.getByRole("navigation").getByRole("link").allInnerTexts();
+      assert.deepEqual(pages, ["Cluster", "Locks and keys", "Users", "Audit"]);
+    } finally {
+      await alone.destroy();
+    }
   });
 });

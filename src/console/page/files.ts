@@ -2,7 +2,7 @@ import type { DirectoryListing, EntryView, PermissionsView } from "../picture.js
 import { button, el, keep, table } from "./dom.js";
 import { showDetails } from "./file-details.js";
 import { askOwnedDirectory, askPermissions, askRestore } from "./file-forms.js";
-import { downloadUrl, isElsewhere, nextWord, urlOf, watchNode } from "./live.js";
+import { downloadUrl, nextWord, urlOf, watchNode } from "./live.js";
 import { ask, askText, confirmed, inTurn, tell } from "./question.js";
 import { bytes, day, pause, visible } from "./words.js";
 
@@ -10,19 +10,20 @@ const at = (path: string) => `path=${encodeURIComponent(path)}`;
 const isInSnapshot = (path: string) => /^[^:]*:\/\.holdfast-snapshots(\/|$)/.test(path);
 const permissionsText = ({ owner, group, mode }: PermissionsView) => visible(`${owner}:${group} ${mode}`);
 
-async function downloadElsewhere(click: Event, path: string): Promise<void> {
-  if (!isElsewhere()) return;
+async function download(click: Event, path: string): Promise<void> {
   click.preventDefault();
-  const href = await downloadUrl(at(path));
-  if (href === null) tell("The download cannot begin", "No node responds. Try again in a moment.");
-  else el("a", { href, download: true }).click();
+  try {
+    el("a", { href: await downloadUrl(at(path)), download: true }).click();
+  } catch (error) {
+    tell("The download cannot begin", visible((error as Error).message));
+  }
 }
 
 function link(path: string, isDirectory: boolean, name: string): Element {
   // A link of spaces alone could not be clicked.
   const text = name.trim() === "" ? `“${name}”` : name;
   if (isDirectory) return el("a", { href: `#files/${encodeURIComponent(path)}` }, visible(text));
-  const click = (event: Event) => void downloadElsewhere(event, path);
+  const click = (event: Event) => void download(event, path);
   return el("a", { href: `/file?${at(path)}`, download: true, click }, visible(text));
 }
 
@@ -34,10 +35,11 @@ export function filesPage(): {
 } {
   const crumbs = el("h1", { class: "crumbs" });
   const picker = el("input", { type: "file", multiple: true, hidden: true, "aria-hidden": "true" });
+  const restore = button("Restore…", () => askRestore(child, refresh), "plain");
   const tools = el(
     "div",
     { class: "tools" },
-    button("Restore…", () => askRestore(child, refresh), "plain"),
+    restore,
     button("New directory", () => void newDirectory(), "plain"),
     button("Upload", () => picker.click(), "main"),
     picker,
@@ -72,10 +74,12 @@ export function filesPage(): {
       entries = [],
       more,
       permissions,
+      hasSnapshots,
       error,
     } = (await response.json()) as Partial<DirectoryListing> & { error?: string };
     if (path !== here) return;
     hasModes = permissions !== undefined;
+    restore.hidden = !hasSnapshots;
     ofDirectory.hidden = !hasModes || isInSnapshot(path);
     if (permissions)
       ofDirectory.replaceChildren(
@@ -218,6 +222,7 @@ export function filesPage(): {
       uploads.hidden = uploads.childElementCount === 0;
       tools.hidden = path === "" || isInSnapshot(path);
       ofDirectory.hidden = true;
+      restore.hidden = true;
       heading.textContent = path === "" ? "All shares" : "Contents";
       const parts = path.split("/").filter((part) => part !== "");
       crumbs.replaceChildren(

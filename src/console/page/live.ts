@@ -44,18 +44,19 @@ export function urlOf(path: string): string {
   return home === "" ? path : `${home}${path}${path.includes("?") ? "&" : "?"}pass=${pass}`;
 }
 
-/** Whether another node than the page's own answers it. */
-export function isElsewhere(): boolean {
-  return home !== "";
-}
-
-/** The address of a download from another node. It stays in the browser's history, so its pass is for this file alone. */
-export async function downloadUrl(query: string): Promise<string | null> {
+/**
+ * The address of a download; throws why it cannot begin. An address at another node stays in the browser's history, so its pass
+ * is for this file alone.
+ */
+export async function downloadUrl(query: string): Promise<string> {
   const node = home;
   const response = await fetch(urlOf(`/download-pass?${query}`)).catch(() => null);
-  return response?.ok
-    ? `${node}/file?${query}&pass=${((await response.json()) as { pass: string }).pass}`
-    : null;
+  const { pass, error } = ((await response?.json().catch(() => null)) ?? {}) as {
+    pass?: string;
+    error?: string;
+  };
+  if (pass === undefined) throw new Error(error ?? "No node responds. Try again in a moment.");
+  return node === "" ? `/file?${query}` : `${node}/file?${query}&pass=${pass}`;
 }
 
 /** Resolves when a node speaks next. */

@@ -76,8 +76,19 @@ export function sharesPage(): { readonly root: HTMLElement; begin(): void; show(
 
   const remove = ({ name, settings }: ShareDefinition) => {
     const effect = `Clients lose access to it. The directory ${String(settings["path"])} and its files stay on the storage.`;
-    askForm(`Remove share ${name}?`, [el("p", { class: "path" }, visible(effect))], "Remove", () =>
-      send({ action: "remove", name, settings: "" }, readDefinitions),
+    const obstacle = el("p", { class: "trouble", role: "status" });
+    ask("GET", `/share-removal?name=${encodeURIComponent(name)}`).catch((error: Error) => {
+      obstacle.textContent = visible(error.message);
+    });
+    askForm(
+      `Remove share ${name}?`,
+      [el("p", { class: "path" }, visible(effect)), obstacle],
+      "Remove",
+      () => {
+        // The removal brings its own error, if the files are still open.
+        obstacle.remove();
+        return send({ action: "remove", name, settings: "" }, readDefinitions);
+      },
     );
   };
 
