@@ -5,6 +5,7 @@ import { mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from "node
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { createInterface } from "node:readline";
 import { ended, TestCluster, until } from "./cluster.js";
 import {
   buildLeaders,
@@ -118,7 +119,7 @@ describe("named locks in other languages", function () {
       ([program = "", ...args]) => {
         const seen: string[] = [];
         const { stdout } = start(cluster.endpoints, program, ...args, "follower");
-        stdout?.on("data", (text: Buffer) => seen.push(...text.toString().trim().split("\n")));
+        createInterface(stdout ?? assert.fail()).on("line", (line) => seen.push(line));
         return seen;
       },
     );
@@ -133,6 +134,7 @@ describe("named locks in other languages", function () {
           .filter((line) => line.startsWith(name)).length > 30;
       await until(`${name} leads`, WITHIN_MS, () => isBusy() || leader.exitCode !== null);
       assert.equal(leader.exitCode, null, `${name} has ended: ${leader.stderr?.read()}`);
+      await followersSee(name);
     };
     const waiting = (count: number) =>
       until(`locks shows ${count} waiters`, WITHIN_MS, async () => {
@@ -158,7 +160,6 @@ describe("named locks in other languages", function () {
     const transfer = await cluster.cli("transfer", "--lock", "leader");
     assert.match(transfer.stdout, /^lock leader has passed from holder \S+ to script\n$/, transfer.stderr);
     await leads("script", script);
-    await followersSee("script");
 
     // Python tells of a loss first too.
     const ofPython = await wayTo(cluster);
@@ -171,7 +172,6 @@ describe("named locks in other languages", function () {
     await waiting(1);
     ofPython.cut();
     await leads("last", last);
-    await followersSee("last");
 
     for (const end of [endOfGo, endOfPython]) assert.equal((await end).code, 0);
     for (const seen of followers) assert.deepEqual(seen, ["nobody", ...TURNS]);
