@@ -1,5 +1,6 @@
 /** The audit log names an operator's action by its request. The page names it as the commands and the buttons do. */
 import type { AuditEntry } from "../runtime/audit.js";
+import { formSettings } from "./shares.js";
 
 /** The console's line follows that of its request by at most this. */
 const SAME_ACTION_MS = 10_000;
@@ -31,8 +32,11 @@ export function withoutEchoes<Entry extends AuditEntry & { readonly atMs: number
   const echoes = new Set<Entry>();
   for (const change of newestFirst) {
     if (change.protocol !== "console" || change.action !== "change") continue;
+    // A change that was only checked has sent no such request.
+    if (change.details?.["checkOnly"]) continue;
     const { target = "" } = change.details ?? {};
-    const echo = newestFirst.find((each) => {
+    const distanceMs = ({ atMs }: Entry) => Math.abs(change.atMs - atMs);
+    const candidates = newestFirst.filter((each) => {
       const {
         checkOnly,
         requestedBy = change.user,
@@ -49,11 +53,28 @@ export function withoutEchoes<Entry extends AuditEntry & { readonly atMs: number
         !checkOnly &&
         requestedBy === change.user &&
         each.result === change.result &&
-        Math.abs(change.atMs - each.atMs) < SAME_ACTION_MS &&
+        distanceMs(each) < SAME_ACTION_MS &&
+        agreeOnShare(change, each) &&
         [name, node, to, key, sessionId, handleId].includes(target)
       );
     });
+    const [echo] = candidates.sort((a, b) => distanceMs(a) - distanceMs(b));
     if (echo !== undefined) echoes.add(echo);
   }
   return newestFirst.filter((each) => !echoes.has(each));
+}
+
+/** The request for a share's change names no person, so only its content tells it from that of a command. */
+function agreeOnShare(change: AuditEntry, request: AuditEntry): boolean {
+  const { kind = "", settings = "" } = change.details ?? {};
+  if (request.action !== "ChangeShare") return !kind.startsWith("share ");
+  try {
+    return (
+      kind === `share ${request.details?.["action"]}` &&
+      JSON.stringify(formSettings(settings)) === request.details?.["settings"]
+    );
+  } catch {
+    // The console has rejected these settings itself, or the log has cut them.
+    return false;
+  }
 }

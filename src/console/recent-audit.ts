@@ -11,11 +11,13 @@ const LINES_SHOWN = 200;
 const NODE_TIMEOUT_MS = 5_000;
 /** A search may read the whole file. */
 const SEARCH_TIMEOUT_MS = 30_000;
+/** Each of them costs a reading of the files. The other words only narrow what these have found. */
+const WORDS_ASKED = 4;
 
-/** The latest lines of all nodes' audit logs that show `text`, by the nodes' clocks. Rejects if the caller is not an operator. */
+/** The latest lines of all nodes' audit logs that show each word of `text`, by the nodes' clocks. Rejects if the caller is not an operator. */
 export async function recentAudit(cluster: AskedCluster, names: Names, text = ""): Promise<AuditView> {
-  const word = text.trim().toLowerCase();
-  const timeoutMs = word === "" ? within(cluster, NODE_TIMEOUT_MS).timeoutMs : SEARCH_TIMEOUT_MS;
+  const words = text.toLowerCase().split(/\s+/).filter(Boolean);
+  const timeoutMs = words.length === 0 ? within(cluster, NODE_TIMEOUT_MS).timeoutMs : SEARCH_TIMEOUT_MS;
   const logs = await Promise.all(
     (await collectStatus(cluster)).map(async ({ node, address, error }) => {
       const unread = (why: string) => ({
@@ -26,13 +28,7 @@ export async function recentAudit(cluster: AskedCluster, names: Names, text = ""
       });
       if (error !== null) return unread(error);
       try {
-        const { enabled, lines } = await askOne(
-          address,
-          "ReadAudit",
-          { words: storedWords(word) },
-          timeoutMs,
-        );
-        return { node, enabled, lines, problem: "" };
+        return { node, ...(await readLog(address, words, timeoutMs)), problem: "" };
       } catch (thrown) {
         const failure = HoldfastError.from(thrown);
         if (failure.code === ErrorCode.PERMISSION_DENIED) throw failure;
@@ -43,7 +39,7 @@ export async function recentAudit(cluster: AskedCluster, names: Names, text = ""
   const all = logs
     .flatMap(({ node, lines }) => lines.toReversed().flatMap((line) => entryOf(node, line)))
     .sort((a, b) => b.atMs - a.atMs);
-  const entries = withoutEchoes(all).slice(0, LINES_SHOWN).map(withActionNamed);
+  const entries = withoutEchoes(all).map(withActionNamed);
   // The name of a rejected login is the client's own text.
   const isProven = ({ action }: AuditEntry) => action !== "login";
   const nameOf = await names.of(
@@ -67,11 +63,27 @@ export async function recentAudit(cluster: AskedCluster, names: Names, text = ""
           error,
         };
       })
-      .filter((line) => shows(line, word)),
+      .filter((line) => words.every((word) => shows(line, word)))
+      .slice(0, LINES_SHOWN),
     read: logs.flatMap(({ node, enabled }) => (enabled === true ? [node] : [])),
     off: logs.flatMap(({ node, enabled }) => (enabled === false ? [node] : [])),
     problems: logs.flatMap(({ problem }) => problem || []),
   };
+}
+
+/** A node returns the last lines with any of the words. Asked for together, a frequent word would crowd out a rare one. */
+async function readLog(address: string, words: readonly string[], timeoutMs: number) {
+  const asked =
+    words.length === 0 ? [""] : words.toSorted((a, b) => b.length - a.length).slice(0, WORDS_ASKED);
+  const replies = await Promise.all(
+    asked.map((word) => askOne(address, "ReadAudit", { words: storedWords(word) }, timeoutMs)),
+  );
+  const lines: string[] = [];
+  for (const reply of replies) {
+    const known = new Set(lines);
+    lines.push(...reply.lines.filter((line) => !known.has(line)));
+  }
+  return { enabled: replies.some(({ enabled }) => enabled), lines };
 }
 
 function shows(

@@ -134,9 +134,7 @@ export async function changeShare(
   { action, name, settings, ifMissing, ifHarmful, owner = "", group = "", mode = "" }: ShareChange,
   files: OperatorFiles,
 ): Promise<ShareChanged> {
-  const fields = Object.fromEntries(
-    settings.split("\n").flatMap((line) => (line.trim() === "" ? [] : [fieldOf(line.trim())])),
-  );
+  const fields = formSettings(settings);
   const getsModes = fields["modes"] === true;
   let root = getsModes ? await files.parse({ owner, group, mode }, action === "add") : {};
   const warnings: string[] = [];
@@ -168,6 +166,13 @@ export async function changeShare(
   } catch (error) {
     throw inFormWords(error, fields);
   }
+}
+
+/** The settings that the lines of a form stand for. Throws INVALID_ARGUMENT. */
+export function formSettings(lines: string): Record<string, unknown> {
+  return Object.fromEntries(
+    lines.split("\n").flatMap((line) => (line.trim() === "" ? [] : [fieldOf(line.trim())])),
+  );
 }
 
 function fieldOf(line: string): [string, unknown] {

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { withoutEchoes } from "../../src/console/audit-actions.js";
 import { headlineOf, type Situation } from "../../src/console/headline.js";
 import { HOUR_MS, lanes } from "../../src/console/lanes.js";
 import { moveView } from "../../src/console/moves.js";
@@ -320,5 +321,37 @@ describe("the console's lanes", () => {
       "away 60",
       "leads 60",
     ]);
+  });
+});
+
+describe("the console's audit lines", () => {
+  type Line = Parameters<typeof withoutEchoes>[0][number];
+  const line = { user: "user:demo", address: "127.0.0.1", result: "ok" } as const;
+  const request = (atMs: number, settings: object): Line => ({
+    ...line,
+    atMs,
+    protocol: "grpc",
+    action: "ChangeShare",
+    details: { action: "set", name: "demo", settings: JSON.stringify(settings) },
+  });
+  const saved = (atMs: number, more = {}): Line => ({
+    ...line,
+    atMs,
+    protocol: "console",
+    action: "change",
+    details: { kind: "share set", target: "demo", settings: 'networks=["192.0.2.0/24"]', ...more },
+  });
+  const kept = (...lines: Line[]) => withoutEchoes(lines).map(({ atMs }) => atMs);
+  const networks = { networks: ["192.0.2.0/24"] };
+
+  it("leave out the console's own request, and keep a command's change of the same share", () => {
+    const hidden = { hidden: true };
+    assert.deepEqual(
+      kept(saved(9), request(8, networks), saved(5, { checkOnly: "true" }), request(4, hidden)),
+      [9, 5, 4],
+    );
+    assert.deepEqual(kept(request(10, hidden), saved(9), request(5, networks)), [10, 9]);
+    assert.deepEqual(kept(request(900, networks), saved(9), request(8, networks)), [900, 9]);
+    assert.deepEqual(kept(saved(5, { checkOnly: "true" }), request(4, networks)), [5, 4]);
   });
 });

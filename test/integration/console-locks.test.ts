@@ -306,6 +306,9 @@ describe("the console's locks and keys, its questions, and its bad news", functi
     );
     await page.getByRole("searchbox").fill("drain");
     await row(/drainnode: n3/).waitFor();
+    await page.getByRole("searchbox").fill("n3 uncordon demo");
+    await row(/drainnode: n3/).waitFor({ state: "detached" });
+    await row(/democonsole.*uncordontarget: n3/).waitFor();
   });
 
   it("returns to its own node, where a phone can make a token", async () => {
