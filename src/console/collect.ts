@@ -12,7 +12,7 @@ import { heldBy, virtualIpOf } from "../admin/virtual-ip.js";
 import { headlineOf } from "./headline.js";
 import { HOUR_MS, LANE_KINDS, lanes } from "./lanes.js";
 import { LOCK_RECALLED, lockTransfers, moveView } from "./moves.js";
-import type { NodeView, Picture, WaitView } from "./picture.js";
+import type { NodeView, Picture, Unfinished, WaitView } from "./picture.js";
 import { serverViews } from "./servers.js";
 import { shareViews } from "./shares.js";
 
@@ -41,6 +41,8 @@ export class Collector {
   private hasFiles = true;
   /** The earliest beginning that is known of each wait. A node knows none of some, and loses others with a failover. */
   private readonly waitingSince = new Map<string, number>();
+  /** Of the operations whose moves are shown, by id. */
+  private outcomes = new Map<string, Unfinished>();
 
   constructor(private readonly context: AskedCluster) {}
 
@@ -69,8 +71,21 @@ export class Collector {
     const nowMs = Date.now();
     const recent = records.filter(({ wallTime }) => nowMs - Date.parse(wallTime) < HOUR_MS);
     const servers = serverViews(listed);
-    const isServer = (from: string) => servers.some(({ name }) => name === from);
-    const moves = recent.slice(0, MOVES_SHOWN).map((record) => moveView(record, isServer(record.from)));
+    const shown = recent.slice(0, MOVES_SHOWN);
+    await this.readOutcomes(
+      asked,
+      shown.flatMap(({ operationId }) => operationId || []),
+    );
+    const moves = shown.map((record) => {
+      const server = servers.find(({ name }) => name === record.from);
+      const isLatest = record === shown.find(({ from }) => from === record.from);
+      const outcome = this.outcomes.get(record.operationId);
+      return moveView(record, {
+        isOfServer: server !== undefined,
+        orphans: isLatest && server?.state === "down" ? server.keys : 0,
+        unfinished: outcome?.state === "done" ? undefined : outcome,
+      });
+    });
     if (reachable.length > 0) this.hasFiles = hasFileNodes(health);
     const moving = recent
       .map(failoverRow)
@@ -119,6 +134,20 @@ export class Collector {
       hasFiles: this.hasFiles,
       forbidden: this.forbidden,
     };
+  }
+
+  /** An operation lists all its sessions, so one that has ended is not read again. */
+  private async readOutcomes(asked: AskedCluster, ids: readonly string[]): Promise<void> {
+    const outcomes = new Map([...this.outcomes].filter(([id]) => ids.includes(id)));
+    const open = ids.filter((id) => (outcomes.get(id)?.state ?? "running") === "running");
+    await Promise.all(
+      open.map(async (id) => {
+        const reply = await askAny(asked, "ListOperations", { id, stale: true }).catch(() => null);
+        const found = reply?.operations.find((operation) => operation.id === id);
+        if (found) outcomes.set(id, { state: found.state, error: found.error });
+      }),
+    );
+    this.outcomes = outcomes;
   }
 
   /** By a transfer of nothing: nodes of every version reject it, and look first at who asks. */

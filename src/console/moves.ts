@@ -5,7 +5,7 @@ import type { EventRow } from "../admin/merge-events.js";
 import { count, fineDuration } from "../wire/format.js";
 import { BUILT_IN_SHARE, lockPath } from "../wire/named-locks.js";
 import { list } from "./headline.js";
-import type { MoveView, Phase } from "./picture.js";
+import type { MoveView, Phase, Unfinished } from "./picture.js";
 
 /** What happened to the node that a record tells of. */
 const WHAT: Record<string, string> = {
@@ -16,23 +16,57 @@ const WHAT: Record<string, string> = {
 /** The cause of a node that took its leave: the record is of the same kind as that of one that died. */
 const LEFT = "orderly stop";
 
-/** A record of a takeover or of a planned move, for people. `isOfServer`: the former owner is a foreign file server. */
-export function moveView(record: Decoded<v1.IFailoverRecord>, isOfServer = false): MoveView {
+const UNFINISHED: Record<string, string> = { running: "is running", cancelled: "was cancelled" };
+
+/** What a record does not tell. */
+export interface Circumstances {
+  /** The former owner is a foreign file server. */
+  readonly isOfServer?: boolean;
+  /** The resume keys that it still has, although it is down. */
+  readonly orphans?: number;
+  readonly unfinished?: Unfinished | undefined;
+}
+
+/** A record of a takeover or of a planned move, for people. */
+export function moveView(
+  record: Decoded<v1.IFailoverRecord>,
+  { isOfServer = false, orphans = 0, unfinished }: Circumstances = {},
+): MoveView {
   const row = failoverRow(record);
   const noun = isOfServer || row.keys > 0 ? "resume key" : "session";
   const what = record.cause === LEFT ? "was stopped" : WHAT[record.kind];
+  // The record has phases all the same, but no client's pause ended with them.
+  const hasNoPause = row.keys + row.sessions === 0 && (isOfServer || unfinished !== undefined);
   return {
     id: String(record.id),
     atMs: Date.parse(record.wallTime) || 0,
     from: row.formerOwners,
     what: `${row.from === "" ? "A node" : list(row.formerOwners)} ${what ?? `transferred ${noun}s`}`,
-    where: [whereTo(row, noun), ...losses(row)].join(" "),
+    where: [whereTo(row, noun, orphans), ...losses(row)].join(" "),
+    ...(unfinished && unfinishedText(row, noun, unfinished)),
     cause: [row.cause.replace(/^operator/, (word) => userIn(row.requestedBy) || word), row.reason]
       .filter(Boolean)
       .join(": "),
-    pauseMs: row.pauseMs,
-    pause: pauseText(row),
-    phases: phasesOf(row),
+    ...(hasNoPause
+      ? { pauseMs: 0, pause: "-", phases: [] }
+      : { pauseMs: row.pauseMs, pause: pauseText(row), phases: phasesOf(row) }),
+    key: row.key,
+    unfinished,
+  };
+}
+
+function unfinishedText(row: FailoverRow, noun: string, { state, error }: Unfinished) {
+  const from = list(row.formerOwners);
+  const moved = row.key === "" ? `${noun}s` : `resume key ${row.key}`;
+  const subject = row.kind === "drain" ? `The drain of ${from}` : `The transfer of ${moved} from ${from}`;
+  const nothing = state === "running" ? "Nothing has moved yet." : "Nothing moved.";
+  return {
+    what: `${subject} ${UNFINISHED[state] ?? state}`,
+    where: [
+      ...(error === "" ? [] : [`${error}.`]),
+      row.keys + row.sessions === 0 ? nothing : whereTo(row, noun),
+      ...losses(row),
+    ].join(" "),
   };
 }
 
@@ -61,9 +95,10 @@ export function lockTransfers(events: readonly EventRow[]): MoveView[] {
 
 const userIn = (principal: string) => principal.replace(/^user:/, "");
 
-function whereTo({ formerOwners, sessions, keys, key, to }: FailoverRow, noun: string): string {
+function whereTo({ formerOwners, sessions, keys, key, to }: FailoverRow, noun: string, orphans = 0): string {
   const [they, their] = formerOwners.length > 1 ? ["They", "Their"] : ["It", "Its"];
   // Without a peer, a server's keys stay where they are.
+  if (keys === 0 && orphans > 0) return `No server has taken over its ${count(orphans, "resume key")}.`;
   if (keys + sessions === 0) return noun === "session" ? `${they} had no sessions.` : "No resume key moved.";
   return `${their} ${key === "" ? count(keys || sessions, noun) : `resume key ${key}`} moved to ${list(to)}.`;
 }

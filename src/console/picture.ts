@@ -190,6 +190,17 @@ export interface MoveView {
   /** As `holdfast failovers` prints it. */
   readonly pause: string;
   readonly phases: readonly Phase[];
+  /** Of the transfer of one resume key. */
+  readonly key?: string;
+  /** Absent once the move is done. */
+  readonly unfinished?: Unfinished | undefined;
+}
+
+/** An operation that runs, or has ended before it was done. */
+export interface Unfinished {
+  /** "running", "failed" or "cancelled". */
+  readonly state: string;
+  readonly error: string;
 }
 
 export interface Phase {

@@ -105,7 +105,38 @@ describe("the console's moves", () => {
     const record = { from: "n3", to: ["n1"], kind: "failover" };
     const lost = moveView(new v1.FailoverRecord({ ...record, sessions: 1, sessionsLost: 1 }));
     assert.equal(lost.where, "Its 1 session moved to n1. 1 session expired, with all handles and locks.");
-    assert.equal(moveView(new v1.FailoverRecord(record), true).where, "No resume key moved.");
+    assert.equal(moveView(new v1.FailoverRecord(record), { isOfServer: true }).where, "No resume key moved.");
+  });
+
+  it("tell of no takeover when the last server of a group has died", () => {
+    const record = new v1.FailoverRecord({
+      from: "kv-a",
+      kind: "failover",
+      detectUs: 2_800_000,
+      reassignUs: 900,
+    });
+    const { where, pause, phases } = moveView(record, { isOfServer: true, orphans: 9 });
+    assert.deepEqual([where, pause, phases], ["No server has taken over its 9 resume keys.", "-", []]);
+  });
+
+  it("tell that a transfer runs, or why it has failed", () => {
+    const said = (more: v1.IFailoverRecord, state: string, error = "") => {
+      const record = new v1.FailoverRecord({ from: "a", to: ["b"], kind: "transfer", ...more });
+      const { what, where, pause } = moveView(record, { unfinished: { state, error } });
+      return `${what}. ${where} ${pause}`;
+    };
+    assert.equal(
+      said({ key: "k" }, "running"),
+      "The transfer of resume key k from a is running. Nothing has moved yet. -",
+    );
+    assert.equal(
+      said({ key: "k" }, "failed", "b is not up"),
+      "The transfer of resume key k from a failed. b is not up. Nothing moved. -",
+    );
+    assert.match(
+      said({ kind: "drain", sessions: 2 }, "cancelled"),
+      /^The drain of a was cancelled\. Its 2 sessions moved to b\./,
+    );
   });
 
   it("have the pause of holdfast failovers, with the election", () => {

@@ -152,6 +152,26 @@ describe("the console's locks and keys, its questions, and its bad news", functi
       .waitFor();
   });
 
+  it("shows that the transfer of a key runs, and why it has failed", async () => {
+    const onRecall = () => new Promise<void>(() => {});
+    const [a, b] = ["slow-a", "slow-b"].map((server) =>
+      connectKeys({ nodes, server, group: "slow", leaseMs: 60_000, onRecall }),
+    ) as [ResumeKeys, ResumeKeys];
+    servers.push(a, b);
+    await b.register();
+    await a.claim("stubborn", Buffer.from("x"));
+    await turnTo("Locks and keys");
+    await page.getByRole("searchbox").fill("stubborn");
+    await click("stubborn", "Transfer…");
+    await press("Transfer it to slow-b");
+    await row(/stubborn.*slow-a.*transfer running/).waitFor();
+    await b.leave();
+    await row(/stubborn.*slow-a.*transfer failed.*(slow-b is not up|does not release)/).waitFor();
+    await page.getByRole("searchbox").fill("");
+    await turnTo("Cluster");
+    await page.getByText("The transfer of resume key stubborn from slow-a failed.").waitFor();
+  });
+
   it("transfers a lock, planned and by force, and keeps a row under the pointer up to date", async () => {
     await turnTo("Locks and keys");
     const first = await (await client("first")).lock("cron", { timeoutMs: WITHIN_MS });

@@ -1,4 +1,4 @@
-import type { KeyView, LocksAndKeys, LockView, PartyView, Picture } from "../picture.js";
+import type { KeyView, LocksAndKeys, LockView, PartyView, Picture, Unfinished } from "../picture.js";
 import { el, type Held, heldInPlace, keep, table } from "./dom.js";
 import { ask, changeButton, whenAnswered } from "./question.js";
 import { visible } from "./words.js";
@@ -8,6 +8,8 @@ const TYPING_MS = 200;
 /** A search examines every name, so the page rests so many times as long as the last one took. */
 const REST = 9;
 const REST_MAX_MS = 10_000;
+
+type KeyShown = KeyView & { readonly transfer: Unfinished | undefined };
 
 const number = (value: number) => value.toLocaleString("en-US");
 
@@ -30,6 +32,7 @@ export function locksPage(): { readonly root: HTMLElement; begin(): void; show(p
     keys.root,
   );
   let forbidden = "";
+  let moves: Picture["moves"] = [];
   let dueMs = 0;
   let requests = 0;
   let typing: ReturnType<typeof setTimeout> | undefined;
@@ -48,7 +51,11 @@ export function locksPage(): { readonly root: HTMLElement; begin(): void; show(p
     }
     const how = { isNew, isSearch: word !== "", forbidden };
     locks.show(found.locks, found.locksFound, how);
-    keys.show(found.keys, found.keysFound, how);
+    const withTransfer = (key: KeyView): KeyShown => {
+      const latest = moves.find((move) => move.key === key.name);
+      return { ...key, transfer: latest?.from.includes(key.owner) ? latest.unfinished : undefined };
+    };
+    keys.show(found.keys.map(withTransfer), found.keysFound, how);
   };
   search.addEventListener("input", () => {
     clearTimeout(typing);
@@ -63,6 +70,7 @@ export function locksPage(): { readonly root: HTMLElement; begin(): void; show(p
     show(picture) {
       const isDue = Date.now() >= dueMs || forbidden !== picture.forbidden;
       forbidden = picture.forbidden;
+      moves = picture.moves;
       if (isDue) void refresh(false);
     },
   };
@@ -153,7 +161,7 @@ function party({ who, value, token, tags }: PartyView): Element {
 }
 
 function keyRow(
-  { name, owner, group, isOrphaned, epoch, value, wantedBy, effect }: KeyView,
+  { name, owner, group, isOrphaned, epoch, value, wantedBy, effect, transfer }: KeyShown,
   forbidden: string,
 ): Element[] {
   const under = (text: string) => el("span", { class: "under" }, visible(text));
@@ -162,8 +170,15 @@ function keyRow(
       "Owner",
       el("bdi", {}, visible(owner)),
       isOrphaned && el("span", { class: "tag bad" }, "orphaned"),
+      transfer !== undefined &&
+        el(
+          "span",
+          { class: transfer.state === "failed" ? "tag bad" : "tag warn" },
+          `transfer ${transfer.state}`,
+        ),
       under(`${group === "" ? "" : `group ${group}, `}epoch ${epoch}`),
       wantedBy !== "" && under(`${wantedBy} waits for it`),
+      !!transfer?.error && under(transfer.error),
     ),
     cell(
       "Value",
