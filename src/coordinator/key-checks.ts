@@ -41,7 +41,9 @@ export function unresolvedKeys(state: StateView): Set<string> {
 
 /** The text names no key, since every client may read it. */
 export function keyConditions(state: StateView): Condition[] {
-  const { size } = unresolvedKeys(state);
-  const text = size === 0 ? "" : `an intent that cannot be resolved blocks ${count(size, "resume key")}`;
+  const keys = unresolvedKeys(state);
+  const servers = [...new Set([...keys].flatMap((key) => state.key(key)?.owner || []))].sort();
+  const blocked = `${count(keys.size, "resume key")} of ${servers.join(", ")}`;
+  const text = keys.size === 0 ? "" : `an intent that cannot be resolved blocks ${blocked}`;
   return conditionIf("KEY_INTENT_UNRESOLVED", text, CLUSTER);
 }

@@ -147,6 +147,7 @@ describe("an operator", () => {
     world.ok({ reportUnresolved: { ...by("s1"), effectId, reason: "r" } });
     world.restart();
     assert.equal(keyConditions(world.machine)[0]?.code, "KEY_INTENT_UNRESOLVED");
+    assert.match(keyConditions(world.machine)[0]?.text ?? "", /blocks 1 resume key of s1$/);
     world.ok(drop);
     assert.deepEqual([keyConditions(world.machine), world.machine.effectsOfKey("k")], [[], []]);
     assertCode(world.run(drop), ErrorCode.NO_CHANGE);
