@@ -366,4 +366,16 @@ describe("the console's locks and keys, its questions, and its bad news", functi
     await click("cart/anna", "Transfer…");
     await dialog().getByText(cause).waitFor();
   });
+
+  it("says that no node responds, and offers none, when the node to which it has switched dies last", async () => {
+    await page.keyboard.press("Escape");
+    await turnTo("Cluster");
+    cluster.startNode("n2");
+    await page.getByRole("heading", { name: /^n3 is down/ }).waitFor();
+    await cluster.kill("n1");
+    await page.getByRole("heading", { name: "Only n2 is up." }).waitFor();
+    await cluster.kill("n2");
+    await page.getByRole("heading", { name: "No node responds." }).waitFor();
+    assert.equal(await page.getByRole("link", { name: /^Continue at/ }).count(), 0);
+  });
 });

@@ -37,6 +37,10 @@ let said = "";
 let isReturning = false;
 /** Those that did not answer since the last word. */
 const silent = new Set<string>();
+/** Those that have answered since then, but with a rejection. They are up, and a new login opens them. */
+const rejecting = new Set<string>();
+/** The origin of the last word. */
+let spoke = "";
 let waiting: (() => void)[] = [];
 
 /** Where something is asked for now. */
@@ -104,7 +108,12 @@ function listen(told: Told): void {
   const opened = new EventSource(urlOf("/live"));
   source = opened;
   opened.addEventListener("open", () => void renewPass());
-  opened.addEventListener("error", () => lose(told));
+  opened.addEventListener("error", () => {
+    // A browser gives up after a rejection, and would try again after a network error.
+    if (opened.readyState === EventSource.CLOSED) rejecting.add(home);
+    else rejecting.delete(home);
+    lose(told);
+  });
   opened.addEventListener("here", heard);
   opened.addEventListener("picture", (event) => {
     latest = JSON.parse((event as MessageEvent<string>).data) as Picture;
@@ -124,7 +133,9 @@ function listen(told: Told): void {
 function heard(): void {
   heardMs = Date.now();
   live = true;
+  spoke = home;
   silent.clear();
+  rejecting.clear();
   main.classList.remove("old");
   const at = home === "" ? undefined : latest?.nodes.find((node) => originOf(node.console) === home);
   const state = latest?.quorum === false ? "No quorum" : "Live";
@@ -166,18 +177,26 @@ function lose(told: Told): void {
     ({ console }) => console !== "" && originOf(console) !== location.origin,
   );
   const up = others.filter(({ state }) => state !== "down");
-  const links = up.map(({ name, console }) =>
-    el("a", { href: `${console}${location.hash}` }, `Continue at ${name}`),
-  );
+  // The last picture has the node that sent it as up.
+  const isLost = (origin: string) => origin === spoke && !rejecting.has(origin);
+  const links = up
+    .filter(({ console }) => !isLost(originOf(console)))
+    .map(({ name, console }) => el("a", { href: `${console}${location.hash}` }, `Continue at ${name}`));
   say("lost", "No response. ", ...links);
   const origins = [...up, ...others].map(({ console }) => originOf(console));
   const next = (pass === "" ? [""] : [...origins, ""]).find((origin) => !silent.has(origin));
   home = next ?? "";
   if (next !== undefined) return listen(told);
+  // Without a pass, the page has tried no other node.
+  if (latest !== null && pass !== "") told.picture(rejecting.size > 0 ? latest : unanswered(latest));
   setTimeout(() => {
     silent.clear();
     if (source === null && !document.hidden) listen(told);
   }, REST_MS);
+}
+
+function unanswered(last: Picture): Picture {
+  return { ...last, headline: "No node responds.", lead: "This is the last known state.", quorum: false };
 }
 
 function say(look: string, ...words: (string | Node)[]): void {
