@@ -109,7 +109,7 @@ export class Collector {
         quorum,
         conditions,
         hasFiles: this.hasFiles,
-        waits: waits.length,
+        waits: new Set(waits.map(({ session }) => session)).size,
         moves,
         underWay: inFlight,
         silence: responses[0]?.error ?? "",
@@ -236,6 +236,7 @@ function waitView(key: string, wait: Decoded<v1.IWait>, sinceMs: number): WaitVi
   const times = wait.times;
   return {
     key,
+    session: String(wait.sessionId),
     who: wait.who,
     file: `${wait.share}:/${wait.path}`,
     why: times > 1 ? `${times} attempts` : "",

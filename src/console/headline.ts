@@ -10,6 +10,7 @@ export interface Situation {
   readonly conditions?: readonly { readonly code: string; readonly text: string }[];
   /** False for coordinators alone. */
   readonly hasFiles?: boolean;
+  /** How many clients are blocked. */
   readonly waits: number;
   /** Why the first node does not answer: a certificate may be missing. */
   readonly silence?: string;

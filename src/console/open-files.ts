@@ -7,6 +7,7 @@ import { sidOfPrincipal } from "../auth/identity.js";
 import { domainClientOf } from "../wire/domain-client.js";
 import { hex } from "../wire/format.js";
 import { leaseText } from "../wire/lease-state.js";
+import { lockPath } from "../wire/named-locks.js";
 import type { Names } from "./names.js";
 import type { OpenFilesPage, OpenFileView, Picture } from "./picture.js";
 
@@ -118,11 +119,12 @@ export class OpenFiles {
       const reply = await askAny({ endpoints, timeoutMs }, "ListHandles", { stale: true, pageToken });
       const sessions = new Map(reply.sessions.map((session) => [session.id, session]));
       const leases = new Map(reply.leases.map((lease) => [hex(lease.clientGuid) + hex(lease.key), lease]));
-      for (const handle of reply.handles) {
+      for (const handle of reply.handles.filter((each) => !isLockClaim(each))) {
         const lease = leases.get(hex(handle.clientGuid) + hex(handle.leaseKey));
         files.push(viewOf(handle, sessions.get(handle.sessionId), lease, reply.clusterTimeMs));
       }
-      pageToken = reply.nextPageToken;
+      // The claims follow the last file.
+      pageToken = reply.handles.some(isLockClaim) ? "" : reply.nextPageToken;
     } while (pageToken !== "" && files.length < READ_MAX);
     this.files = files.sort((a, b) => b.openedMs - a.openedMs);
     this.unnamed = [...new Set(files.flatMap(({ view }) => (view.who === view.sid ? [view.sid] : [])))];
@@ -131,6 +133,11 @@ export class OpenFiles {
     this.readAtMs = Date.now();
     this.readAgainMs = this.readAtMs + Math.min(OLD_MS, Math.max(FRESH_MS, REST * (this.readAtMs - began)));
   }
+}
+
+/** A node lists the holders and waiters of named locks as handles without a file. They have a page of their own. */
+function isLockClaim({ locksOnly, fileId, path }: Decoded<v1.IHandleRecord>): boolean {
+  return locksOnly && fileId === "" && path.startsWith(lockPath(""));
 }
 
 export function viewOf(

@@ -164,6 +164,7 @@ export interface DomainView {
 /** A blocked client, and the clients that block it. */
 export interface WaitView {
   readonly key: string;
+  readonly session: string;
   readonly who: string;
   readonly file: string;
   readonly why: string;

@@ -205,6 +205,22 @@ describe("the console's locks and keys, its questions, and its bad news", functi
     assert.match((await cluster.cli("events")).stdout, /\/cron was revoked by user:demo: it hangs$/m);
   });
 
+  it("counts a client with several waits once, and lists no named lock as a file", async () => {
+    const [holder, waiter] = [await client("holder"), await client("waiter")];
+    for (const name of ["one", "two", "three"]) {
+      await holder.lock(name);
+      waiter.lock(name).catch(() => undefined);
+    }
+    await holder.open("demo:/only.txt", { disposition: "create" });
+    await turnTo("Cluster");
+    await page.locator(".row", { hasText: "waiter waits for holder" }).nth(2).waitFor();
+    await page.getByText("1 client is blocked.").waitFor();
+    await turnTo("Open files");
+    await row("only.txt").waitFor();
+    await page.getByRole("heading", { name: "1 open file", exact: true }).waitFor();
+    assert.equal(await page.locator("tbody tr").count(), 1);
+  });
+
   it("names the handle that a move closes: in the dialog, at a terminal and in the record", async () => {
     const session = await client("scanner");
     await session.open("demo:/scan.tif", { disposition: "create", kind: "plain" });
