@@ -70,8 +70,10 @@ describe("the recipes of the manual", function () {
   });
 
   it("the guide quotes them as they are", () => {
-    const guide = readFileSync(join(root, "docs", "coding", "client.md"), "utf8");
-    const quotes = [...guide.matchAll(/\(\.\.\/\.\.\/(examples\/\w+\.mjs)\).*?```js\n(.*?)```/gs)];
+    const guide = ["locks", "client"]
+      .map((page) => readFileSync(join(root, `docs/coding/${page}.md`), "utf8"))
+      .join("");
+    const quotes = [...guide.matchAll(/\(\.\.\/\.\.\/(examples\/[\w-]+\.mjs)\).*?```js\n(.*?)```/gs)];
     assert.notEqual(quotes.length, 0);
     for (const [, file = "", quote = ""] of quotes)
       assert.ok(readFileSync(join(root, file), "utf8").includes(quote), file);
