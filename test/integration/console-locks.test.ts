@@ -25,6 +25,8 @@ describe("the console's locks and keys, its questions, and its bad news", functi
   let nodes: string[];
   const sessions: Session[] = [];
   const servers: ResumeKeys[] = [];
+  /** An effect that never ended would keep this process alive until its deadline. */
+  const hanging: (() => void)[] = [];
   const faults: string[] = [];
 
   before(async function () {
@@ -56,6 +58,7 @@ describe("the console's locks and keys, its questions, and its bad news", functi
   });
   afterEach(async () => {
     for (const server of servers.splice(0)) server.close();
+    for (const end of hanging.splice(0)) end();
     await Promise.all(sessions.splice(0).map((session) => session.close()));
     assert.deepEqual(faults, []);
   });
@@ -104,7 +107,7 @@ describe("the console's locks and keys, its questions, and its bad news", functi
     for (const key of ["cart/anna", "cart/ben", "order/17"])
       await a.claim(key, Buffer.from(`{"of":"${key}"}`));
     await b.claim("upload/9f3c", Buffer.of(0, 255, 3));
-    const effect = () => new Promise<void>(() => {});
+    const effect = () => new Promise<void>((end) => hanging.push(end));
     a.once("payment/4", 1, { intent: () => ({ charge: 250 }), effect }, { deadlineMs: 10 * WITHIN_MS }).catch(
       () => undefined,
     );
