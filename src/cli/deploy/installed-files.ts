@@ -54,7 +54,7 @@ export const isFromBundle = (path: string): boolean => contentOf(path)?.includes
 export interface InstalledFile extends WantedFile {
   /** Its difference may be shown. Never for keys. */
   readonly isShown?: boolean;
-  /** The caller has decided that it may be replaced, whoever wrote it. */
+  /** The caller has decided that it may be replaced, even if an operator has edited it. */
   readonly isReplaceable?: boolean;
 }
 
