@@ -5,7 +5,7 @@ BASE_PORT ?= 7401
 NODE ?= node
 STORAGE ?= local
 
-.PHONY: help up demo lab deb test test-slow test-soak build install lint format unit oracle sim mutants chaos figures bench bench-locks bench-files bench-clients bench-webdav bench-failover bench-peers bench-scale bench-nfs-scale bench-keys bench-routing bench-stores explore release record picture clean
+.PHONY: help up demo lab deb test test-slow test-soak build install lint format unit oracle sim mutants chaos figures bench bench-locks bench-files bench-clients bench-webdav bench-failover bench-peers bench-scale bench-nfs-scale bench-keys bench-routing bench-stores budget explore release record picture clean
 
 .DEFAULT_GOAL := help
 
@@ -106,6 +106,9 @@ bench-keys: build ## measure the death of a server with many resume keys, and st
 
 bench-routing: build ## measure a server on route: pauses at failures, balancing, and rates beside nginx; ROUNDS=n ONLY=pauses,rates
 	@ROUNDS="$(ROUNDS)" ONLY="$(ONLY)" $(NODE) dist/bench/routing/main.js
+
+budget: build ## count promises, trips and allocated bytes of each small-file operation; ARGS='--promises --bytes --calls'
+	@$(NODE) dist/bench/budget/main.js $(ARGS)
 
 bench-stores: build ## measure the journal against RocksDB; ROUNDS=n DIR=directory
 	@ROUNDS="$(ROUNDS)" DIR="$(DIR)" $(NODE) dist/bench/stores.js
