@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { createCipheriv } from "node:crypto";
 import { readAuthenticateMessage } from "../../../src/auth/ntlm.js";
 import { rc4 } from "../../../src/auth/rc4.js";
 import { cmacUnder } from "../../../src/protocols/smb/crypto/cmac.js";
@@ -30,6 +31,20 @@ describe("SMB: signatures and keys have the published values", () => {
         ];
         assert.equal(sum(pieces).toString("hex"), expected, `${length} bytes, cut at ${cut}`);
       }
+  });
+
+  it("AES-CMAC of a long message is CBC with the subkeys of RFC 4493", () => {
+    const key = hex("2b7e151628aed2a6abf7158809cf4f3c");
+    const [k1, k2] = [hex("fbeed618357133667c85e08f7236a8de"), hex("f7ddac306ae266ccf90bc11ee46d513b")];
+    const sum = cmacUnder(key);
+    for (const length of [65_535, 65_536, 65_537, 65_552, 131_072, 200_001]) {
+      const message = Buffer.alloc(length, "a long message, ");
+      const padded = Buffer.concat([message, Buffer.of(0x80)], Math.ceil(length / 16) * 16);
+      const last = padded.subarray(-16);
+      last.set(last.map((byte, i) => byte ^ (length % 16 === 0 ? k1 : k2).readUInt8(i)));
+      const expected = createCipheriv("aes-128-cbc", key, Buffer.alloc(16)).update(padded).subarray(-16);
+      assert.deepEqual(sum([message.subarray(0, 80), message.subarray(80)]), expected, `${length} bytes`);
+    }
   });
 
   it("keys of SMB 3.0 and of SMB 3.1.1", () => {
