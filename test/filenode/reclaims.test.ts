@@ -19,12 +19,14 @@ describe("reclaims under a delegation", () => {
   let alice: TestClient;
   let bob: TestClient;
   let ids: Uint8Array[];
+  let stats = 0;
 
   const start = (name: string) =>
     world.start(name, {
       deferMs: DEFER_MS,
       delegateAfter: DELEGATE_AFTER,
       coordinator: log.through(world.coordinator.client()),
+      faults: (operation, _, phase) => void (stats += Number(operation === "stat" && phase === "before")),
     });
   /** Distinct also beyond what `guidOf` keeps apart. */
   const numbered = (tag: number, n: number) => {
@@ -101,6 +103,43 @@ describe("reclaims under a delegation", () => {
       assert.deepEqual(new Set(ids.map((_, n) => inState(n)?.connected && inState(n)?.volatileId)), volatile);
       assert.equal(volatile.size, count);
     });
+
+  for (const order of ["opens", "opens, reversed"])
+    it(`reclaims in the order of the ${order} share their stats`, async () => {
+      await begin(300);
+      stats = 0;
+      for (const n of order === "opens" ? ids.keys() : [...ids.keys()].reverse()) {
+        const { info } = await reclaim(n);
+        assert.equal(info?.fileId, inState(n)?.fileId);
+      }
+      assert.ok(stats < 15, `${stats} stats`);
+    });
+
+  describe("a stat from before the reclaim", () => {
+    beforeEach(async () => {
+      await begin(40);
+      for (let n = 0; n < 10; n++) await reclaim(n);
+      stats = 0;
+      await reclaim(10);
+      assert.equal(stats, 0);
+    });
+
+    it("is not used after another client has changed the file", async () => {
+      const other = await bob.openFile("f20", { desiredAccess: access.writeAttributes, kind: 0 });
+      await bob.must({ setInfo: { handle: other.handle ?? null, modifiedMs: 5_000 } });
+      await bob.must({ close: { handle: other.handle ?? null } });
+      await quiet();
+      assert.equal((await reclaim(20)).info?.modifiedMs, 5_000);
+    });
+
+    it("is not used after a second, in which a program may have written to the storage", async () => {
+      const file = await node.vfs.open("f20", { write: true });
+      await file.write(0, Buffer.from("new"));
+      await file.close();
+      await pass(limits.reclaimPauseMsMax + 1);
+      assert.equal((await reclaim(20)).info?.size, 3);
+    });
+  });
 
   it("the next request on such a handle awaits its commit", async () => {
     const open = await underDelegation();
