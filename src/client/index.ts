@@ -33,18 +33,13 @@ export type { ConnectionState } from "./connection-table.js";
 export type { SessionEvents } from "./events.js";
 export { clientCredentials, GrpcClientNetwork } from "./grpc-network.js";
 export { Handle, type ByteRange, type FileAttributes, type LockGrant, type LockOptions } from "./handle.js";
+export type { KeyCallOptions, KeyLifetime, OnceOptions } from "./key-options.js";
 export type { EffectContext, KeyRequest, ResolveEffect } from "./key-requests.js";
-export type { KeyOfRequest, RequestHandler, RoutedKey, UpgradeHandler } from "./key-route.js";
+export type { KeyOfRequest, RequestHandler, RoutedKey, RouteOptions, UpgradeHandler } from "./key-route.js";
 export type { KeyServer, KeyServerOptions } from "./key-server.js";
 export type { KeyContext } from "./key-tenure.js";
 export { NOT_DONE, RequestFailed } from "./key-values.js";
-export {
-  ResumeKeys,
-  type KeyCallOptions,
-  type KeyLifetime,
-  type OnceOptions,
-  type RouteOptions,
-} from "./keys.js";
+export { ResumeKeys } from "./keys.js";
 export type { ClientOptions, ClientTls, ClientTlsFiles } from "./options.js";
 export type { LockHolder, ObserveOptions } from "./lock-observers.js";
 export type { GrantedLock, NamedLock, NamedLockOptions } from "./named-lock.js";

@@ -1,8 +1,13 @@
+import type { Runtime } from "../runtime/api.js";
 import type { HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
 import { checkFunction, checkText, invalid } from "./arguments.js";
+import type { CoordinatorLink, LinkSettings } from "./coordinator-link.js";
+import type { KeyCommands } from "./key-commands.js";
+import type { KeyCallOptions } from "./key-options.js";
 import type { ResolveEffect } from "./key-requests.js";
+import type { ClientNetwork } from "./transport-api.js";
 
 /** What identifies a file server to the cluster. */
 export interface KeyServer {
@@ -48,6 +53,21 @@ export interface KeyServerOptions {
   readonly onLeaseExpired?: () => void;
   /** The cluster has declared this server down, and its keys are gone. It has to connect again, or to be restarted. */
   readonly onLeaseLost?: (error: HoldfastError) => void;
+}
+
+export type ServerState = "open" | "leaving" | "closed";
+
+/** What a server's registration, its events and its routes share. */
+export interface ServerParts {
+  readonly network: ClientNetwork;
+  readonly runtime: Runtime;
+  readonly settings: LinkSettings;
+  readonly server: KeyServerOptions;
+  readonly link: CoordinatorLink;
+  readonly commands: KeyCommands;
+  state(): ServerState;
+  /** When a call with these options ends, on the monotonic clock. */
+  deadline(options?: KeyCallOptions): number;
 }
 
 /** What the router and the balancer need of their server. */

@@ -1,75 +1,53 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
-import type { Runtime, Timer } from "../runtime/api.js";
-import { sleep, within } from "../runtime/wait.js";
+import type { Runtime } from "../runtime/api.js";
+import { within } from "../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
-import { LEAVING, MEMBERS_EVERY_MS } from "../wire/lease-term.js";
-import { limits } from "../wire/limits.js";
 import { checkBytes, checkedDeadline, checkFunction, checkOptions, checkText, invalid } from "./arguments.js";
 import { CoordinatorLink, type LinkSettings } from "./coordinator-link.js";
-import { EndWatch } from "./end-watch.js";
 import { hasCode, KeyCommands, type OwnedKey } from "./key-commands.js";
-import { KeyLease } from "./key-lease.js";
+import { KeyEvents, tell } from "./key-events.js";
+import type { KeyLease } from "./key-lease.js";
+import {
+  DURATIONS,
+  type KeyCallOptions,
+  type KeyLifetime,
+  lifetimeOf,
+  type OnceOptions,
+  ownedLifetimeOf,
+  TIMER_MS_MAX,
+} from "./key-options.js";
 import { KeyRecoveries } from "./key-recoveries.js";
+import { firstOwnerOf, KeyRegistration } from "./key-registration.js";
 import { type KeyCall, type KeyRequest, KeyRequests } from "./key-requests.js";
 import {
   type KeyOfRequest,
-  lazyListener,
+  KeyRoutes,
   type RequestHandler,
-  type RouteSettings,
+  type RouteOptions,
   type UpgradeHandler,
 } from "./key-route.js";
-import type { KeyRouter, Route } from "./key-router.js";
-import { type GroupServer, type KeyServerOptions, nodeRecordOf, parseAddress } from "./key-server.js";
+import {
+  type GroupServer,
+  type KeyServerOptions,
+  nodeRecordOf,
+  type ServerParts,
+  type ServerState,
+} from "./key-server.js";
 import type { KeyContext } from "./key-tenure.js";
 import { digestOf, responseOf, type StoredOutcome } from "./key-values.js";
-import { KeyWatch } from "./key-watch.js";
 import { KeyWork } from "./key-work.js";
 import type { ClientNetwork } from "./transport-api.js";
 
-/** From this cluster version on, commands are ordered, and any node forwards a heartbeat. */
-const ORDERED_VERSION = 13;
-/** From this cluster version on, keys expire, and a claim may carry an intent. */
-const LIFETIMES_VERSION = 14;
-const RETRY_MS = 1_000;
 /** A command that ends at its deadline knows better what went wrong, so `once` waits this long for it. */
 const DEADLINE_GRACE_MS = 200;
-const TIMER_MS_MAX = 2 ** 31 - 1;
-const DURATION_MS_MAX = 2 ** 32 - 1;
-/** A shorter time to live could not be renewed while a function runs. */
-const OWNED_TTL_MS_MIN = 1_000;
-const GRACE_MS = 5_000;
-const DURATIONS = ["deadlineMs", "timeoutMs", "ttlMs"];
-
-/** Time limit of one call. */
-export interface KeyCallOptions {
-  readonly deadlineMs?: number;
-}
-
-/** When a key goes by itself. By default it never does. */
-export interface KeyLifetime {
-  /** The key is deleted so long after its last change, but not while it has an unfinished effect. */
-  readonly ttlMs?: number;
-  /** The key is deleted once it has been without a living owner for so long. */
-  readonly timeoutMs?: number;
-}
-
-/** Options of `once`. */
-export interface OnceOptions extends KeyCallOptions, KeyLifetime {
-  /** The request's arguments, of any length. A repeat with other ones gets REQUEST_MISMATCH. */
-  readonly fingerprint?: string | Uint8Array;
-}
-
-/** Options of `route`. `deadlineMs` is how long a request waits for its key's owner. */
-export interface RouteOptions extends KeyCallOptions, KeyLifetime, RouteSettings {}
 
 /**
  * Resume keys: opaque state of a file server that is not ours, kept by the cluster under a key that the server chooses, with an
  * owner and a fencing epoch. No call takes effect twice, or after a later one on the same key. All calls share one stream.
  */
 export class ResumeKeys {
-  readonly #network: ClientNetwork;
   readonly #runtime: Runtime;
   readonly #settings: LinkSettings;
   readonly #server: KeyServerOptions;
@@ -77,24 +55,14 @@ export class ResumeKeys {
   readonly #link: CoordinatorLink;
   readonly #commands: KeyCommands;
   readonly #work: KeyWork;
-  readonly #onServersChanged: (() => void)[] = [];
   readonly #onClosed: (() => void)[] = [];
   readonly #recoveries: KeyRecoveries;
-  /** What the server registers, and what of it the cluster has. `own` and `route` add to it. */
-  #record: v1.INodeRecord;
-  #announced: { readonly record: v1.INodeRecord; readonly done: Promise<void> } | null = null;
-  #router: Promise<KeyRouter> | null = null;
-  /** Events after this revision concern this incarnation. */
-  #sinceRevision = 0;
+  readonly #events: KeyEvents;
+  readonly #registration: KeyRegistration;
+  readonly #routes: KeyRoutes;
   #requests: KeyRequests | null = null;
   #left: Promise<void> | null = null;
-  #owner: { node: string; nodeIncarnation: number };
-  #registered: Promise<KeyLease> | null = null;
-  #lease: KeyLease | null = null;
-  #watch: KeyWatch | null = null;
-  #endWatch: EndWatch | null = null;
-  #membersTimer: Timer | null = null;
-  #state: "open" | "leaving" | "closed" = "open";
+  #state: ServerState = "open";
 
   constructor(
     network: ClientNetwork,
@@ -103,33 +71,30 @@ export class ResumeKeys {
     server: KeyServerOptions,
     onEnd: () => void = () => {},
   ) {
-    this.#record = nodeRecordOf(server);
-    this.#network = network;
+    const record = nodeRecordOf(server);
+    const owner = firstOwnerOf(server, runtime);
     this.#runtime = runtime;
     this.#settings = settings;
     this.#server = server;
     this.#onEnd = onEnd;
-    const nodeIncarnation =
-      server.incarnation ?? this.#incarnationAfter(1_000 * Math.floor(runtime.clock.wallMs()));
-    this.#owner = { node: server.server, nodeIncarnation };
     this.#link = new CoordinatorLink(network, runtime, settings);
     this.#commands = new KeyCommands(this.#link, runtime, {
       group: server.group ?? "",
       deadlineMs: settings.deadlineMs,
-      owner: () => this.#owner,
+      owner: () => this.#registration.owner,
       isOpen: () => this.#state === "open",
-      onClaimed: (key) => this.#gained(key),
+      onClaimed: (key) => this.#events.gained(key),
       onTimeToLive: (key, ttlMs, sentMs) => this.#work.limit(key, ttlMs, sentMs),
       onStored: (key, state) => this.#work.stored(key, state),
       onDoubt: (key, error) => this.#work.lose(key, error),
-      onLeaseLost: (error) => this.#lease?.lose(error),
+      onLeaseLost: (error) => this.#registration.lease?.lose(error),
     });
     this.#work = new KeyWork(this.#commands, runtime, {
       usesOnce: server.resolve !== undefined,
       leaseLeftMs: () => this.leaseLeftMs(),
       ready: async (atMs) => {
-        await this.#leased(atMs);
-        await this.#announce(atMs);
+        await this.#registration.leased(atMs);
+        await this.#registration.announce(atMs);
       },
       store: ({ key, epoch }, state) => this.store(key, epoch, state),
       handOver: (key) => this.#handOver(key),
@@ -137,6 +102,45 @@ export class ResumeKeys {
     this.#recoveries = new KeyRecoveries(runtime.scheduler, (key) =>
       this.#work.inTurn(key, async () => this.#requests?.recover(key, this.#deadline())),
     );
+    const parts: ServerParts = {
+      network,
+      runtime,
+      settings,
+      server,
+      link: this.#link,
+      commands: this.#commands,
+      state: () => this.#state,
+      deadline: (options) => this.#deadline(options),
+    };
+    this.#events = new KeyEvents(parts, this.#work, this.#recoveries);
+    this.#registration = new KeyRegistration(parts, record, owner, {
+      onRegistered: (lease, registered, sinceRevision) =>
+        this.#onRegistered(lease, registered, sinceRevision),
+      onAmended: () => this.#events.start(),
+      onExpired: () => {
+        this.#work.loseAll(new HoldfastError(ErrorCode.LEASE_LOST, "the node lease has expired"));
+        tell(() => server.onLeaseExpired?.());
+      },
+      onLost: (error) => {
+        this.#recoveries.close();
+        this.#work.loseAll(error);
+        tell(() => server.onLeaseLost?.(error));
+      },
+    });
+    this.#routes = new KeyRoutes(parts, this.#asGroupServer(), this.#work, () =>
+      this.#registration.handsOverKeys(),
+    );
+  }
+
+  #onRegistered(lease: KeyLease, record: v1.INodeRecord, sinceRevision: number): void {
+    const { resolve, onGain, balance } = this.#server;
+    if (resolve) this.#requests = new KeyRequests(this.#commands, lease, resolve);
+    this.#events.sinceRevision = sinceRevision;
+    if (onGain ?? record.handsOverKeys) this.#events.start();
+    if (balance)
+      void import("./key-balancer.js").then(({ KeyBalancer }) =>
+        new KeyBalancer(this.#asGroupServer(), this.#runtime).start(),
+      );
   }
 
   /**
@@ -203,7 +207,7 @@ export class ResumeKeys {
   }
 
   async #run(call: KeyCall): Promise<StoredOutcome> {
-    await this.#leased(call.atMs);
+    await this.#registration.leased(call.atMs);
     try {
       return await (this.#requests as KeyRequests).run(call);
     } catch (cause) {
@@ -226,7 +230,7 @@ export class ResumeKeys {
   ): Promise<Result> {
     checkText("key", key);
     checkFunction("work", work);
-    this.#handsOverKeys();
+    this.#registration.handsOverKeys();
     const run = await this.#work.enter(key, ownedLifetimeOf(options), this.#deadline(options));
     try {
       return await work(run);
@@ -244,10 +248,7 @@ export class ResumeKeys {
     handler: RequestHandler<KeyOfRequest<Name>>,
     options: RouteOptions = {},
   ): (request: IncomingMessage, response: ServerResponse) => void {
-    const route = this.#routeOf(keyOf, handler, options);
-    return lazyListener(
-      this.#loadRouter().then((router) => router.requests(route, handler as RequestHandler<unknown>)),
-    );
+    return this.#routes.requests(keyOf, handler as RequestHandler<unknown>, options);
   }
 
   /** The same for the event `upgrade`, as of a WebSocket. The key is held until the socket has closed. */
@@ -256,47 +257,7 @@ export class ResumeKeys {
     handler: UpgradeHandler<KeyOfRequest<Name>>,
     options: RouteOptions = {},
   ): (request: IncomingMessage, socket: Duplex, head: Buffer) => void {
-    const route = this.#routeOf(keyOf, handler, options);
-    const listener = lazyListener<[IncomingMessage, Duplex, Buffer]>(
-      this.#loadRouter().then((router) => router.upgrades(route, handler as UpgradeHandler<unknown>)),
-    );
-    // Node has taken its own listener off the socket, so a reset would end the process.
-    return (request, socket, head) =>
-      listener(
-        request,
-        socket.on("error", () => {}),
-        head,
-      );
-  }
-
-  #routeOf(keyOf: Route["keyOf"], handler: unknown, options: RouteOptions): Route {
-    const { deadlineMs = this.#settings.deadlineMs, graceMs = GRACE_MS, onError = warn } = options;
-    for (const [name, value] of Object.entries({ keyOf, handler, onError })) checkFunction(name, value);
-    for (const [name, ms] of Object.entries({ deadlineMs, graceMs }))
-      if (!(typeof ms === "number" && ms >= 0)) throw invalid(name, ms, "a number of milliseconds");
-    const { address } = this.#server;
-    if (parseAddress(address ?? "") === null)
-      throw invalid(
-        "address",
-        address,
-        "route() needs this option of connectKeys, as HOST:PORT at which the peers reach this server",
-      );
-    const limited = (ms: number) => Math.min(ms, TIMER_MS_MAX);
-    return {
-      keyOf,
-      onError,
-      deadlineMs: limited(deadlineMs),
-      graceMs: limited(graceMs),
-      ...ownedLifetimeOf(options),
-    };
-  }
-
-  #loadRouter(): Promise<KeyRouter> {
-    this.#handsOverKeys();
-    this.#router ??= import("./key-router.js").then(
-      ({ KeyRouter }) => new KeyRouter(this.#asGroupServer(), this.#work, this.#runtime),
-    );
-    return this.#router;
+    return this.#routes.upgrades(keyOf, handler as UpgradeHandler<unknown>, options);
   }
 
   #asGroupServer(): GroupServer {
@@ -305,45 +266,13 @@ export class ResumeKeys {
       name: this.#server.server,
       isOpen: () => this.#state !== "closed",
       query: (query) => this.#commands.query(query, this.#deadline()),
-      setLabel: (name, value) => this.#amend({ labels: { ...this.#record.labels, [name]: value } }),
+      setLabel: (name, value) => this.#registration.setLabel(name, value),
       mayRecall: () => isOpen() && this.#commands.hasLifetimes && this.leaseLeftMs() > 0,
       recall: ({ key, epoch }) =>
         this.#commands.claim({ key: key ?? "", expectEpoch: epoch ?? 0 }, this.#deadline()),
-      onServersChanged: (listener) => this.#onServersChanged.push(listener),
+      onServersChanged: (listener) => this.#events.onServersChanged(listener),
       onClosed: (listener) => (this.#state === "closed" ? listener() : void this.#onClosed.push(listener)),
     };
-  }
-
-  #handsOverKeys(): void {
-    if (!this.#record.handsOverKeys) this.#amend({ handsOverKeys: true });
-  }
-
-  /** If the cluster cannot be told now, the next claim tries again. */
-  #amend(change: v1.INodeRecord): void {
-    this.#record = { ...this.#record, ...change };
-    const atMs = this.#deadline();
-    this.#registered?.then(() => this.#announce(atMs)).catch(() => undefined);
-  }
-
-  /** Registers again if the record has changed. These calls take turns, so that an earlier record does not replace a later one. */
-  #announce(atMs: number): Promise<void> {
-    const record = this.#record;
-    if (this.#announced?.record === record) return this.#announced.done;
-    this.#startWatch();
-    const send = async () => {
-      const node = { ...record, incarnation: this.#owner.nodeIncarnation };
-      // With the earliest revision, this cannot bring back a server that the cluster has forgotten.
-      const command = { registerNode: { node, afterPredecessor: true, seenRevision: 1 } };
-      const { response } = await this.#link.call({ command }, atMs - this.#runtime.clock.monotonicMs());
-      const detail = response.error ?? response.result?.error;
-      if (detail) throw HoldfastError.fromDetail(detail);
-    };
-    const done = (this.#announced?.done ?? Promise.resolve()).then(send, send).catch((error: unknown) => {
-      if (this.#announced?.done === done) this.#announced = null;
-      throw error;
-    });
-    this.#announced = { record, done };
-    return done;
   }
 
   /**
@@ -361,7 +290,7 @@ export class ResumeKeys {
     const atMs = this.#deadline(options);
     const claim = { key, state, ...lifetimeOf(options), expectEpoch: options.expectEpoch ?? 0 };
     return this.#work.beforeLeaving(async () => {
-      await this.#leased(atMs);
+      await this.#registration.leased(atMs);
       return this.#commands.claim(claim, atMs);
     });
   }
@@ -423,22 +352,13 @@ export class ResumeKeys {
    * Tells the cluster of this server, and waits for its lease. The first claim does that by itself. Idempotent. Without a
    * `deadlineMs` of its own, it also waits out the lease of a former process of this name.
    */
-  async register(options: KeyCallOptions = {}): Promise<void> {
-    const waits =
-      options.deadlineMs === undefined && this.#server.incarnation === undefined && this.#lease === null;
-    const former = waits ? await this.#ownRecord() : undefined;
-    await this.#leased(this.#deadline(options) + (former?.leaseMs ?? 0));
-    await this.#announce(this.#deadline(options));
-  }
-
-  async #ownRecord(): Promise<v1.INodeRecord | undefined> {
-    const { nodes } = await this.#commands.query({ nodes: {} }, this.#deadline());
-    return nodes?.find(({ name }) => name === this.#owner.node);
+  register(options: KeyCallOptions = {}): Promise<void> {
+    return this.#registration.register(options);
   }
 
   /** How long this server may still count on its keys; zero or less: it may have been declared down. */
   leaseLeftMs(): number {
-    return this.#lease?.leftMs() ?? 0;
+    return this.#registration.lease?.leftMs() ?? 0;
   }
 
   /**
@@ -464,16 +384,13 @@ export class ResumeKeys {
             next: "end the process, and its keys move",
           },
         );
-      if (this.#lease === null) return;
+      if (this.#registration.lease === null) return;
       await this.#recallAll(options);
-      this.#lease.close();
-      const nodeDown = { node: this.#owner.node, incarnation: this.#owner.nodeIncarnation, cause: LEAVING };
-      // Any rejection means that this incarnation has ended already.
-      await this.#link.call({ command: { nodeDown } }, options.deadlineMs);
-      await (await this.#router)?.drained();
+      await this.#registration.leave(options.deadlineMs);
+      await this.#routes.drained();
     } catch (error) {
       // The keys are still this server's, so the end of its process is still worth a report.
-      this.#endWatch = null;
+      this.#registration.keepWatchdog();
       throw error;
     } finally {
       this.close();
@@ -495,11 +412,9 @@ export class ResumeKeys {
     this.#state = "closed";
     this.#work.close();
     for (const listener of this.#onClosed.splice(0)) listener();
-    this.#membersTimer?.cancel();
     this.#recoveries.close();
-    this.#watch?.close();
-    this.#lease?.close();
-    this.#endWatch?.close();
+    this.#events.close();
+    this.#registration.close();
     this.#link.close();
     this.#onEnd();
   }
@@ -508,201 +423,11 @@ export class ResumeKeys {
     return this.#runtime.clock.monotonicMs() + checkedDeadline(deadlineMs);
   }
 
-  /** Two processes that start at the same moment under one name must not get the same incarnation. */
-  #incarnationAfter(floor: number): number {
-    return floor + 1 + this.#runtime.random.below(1_000);
-  }
-
-  async #leased(atMs: number): Promise<KeyLease> {
-    this.#registered ??= this.#register(atMs).catch((error: unknown) => {
-      this.#registered = null;
-      throw error;
-    });
-    const lease = await this.#registered;
-    await lease.held(atMs);
-    return lease;
-  }
-
-  async #register(atMs: number): Promise<KeyLease> {
-    // Once registered, the server has one lease time to send its first heartbeat.
-    const cluster = await this.#commands.query({ cluster: {} }, atMs);
-    const record = this.#record;
-    const { node, revision } = await this.#registerNode(record, cluster.revision ?? 0, atMs);
-    this.#announced = { record, done: Promise.resolve() };
-    if (this.#state === "closed") throw new HoldfastError(ErrorCode.CANCELLED, "the connection was closed");
-    const { server, onGain, resolve, onLeaseExpired, onLeaseLost } = this.#server;
-    if (this.#server.watchdog) this.#endWatch = new EndWatch(this.#network, this.#runtime.random, server);
-    const lease = new KeyLease(this.#network, this.#runtime, {
-      server,
-      endDigest: this.#endWatch?.digest ?? null,
-      incarnation: this.#owner.nodeIncarnation,
-      leaseMs: node?.leaseMs || limits.leaseMsDefault,
-      nodes: this.#settings.nodes,
-      dialTimeoutMs: this.#settings.attemptTimeoutMs,
-      preferred: () => this.#link.address(),
-      onCutOff: (address) => this.#link.leave(address),
-      onExpired: () => {
-        this.#work.loseAll(new HoldfastError(ErrorCode.LEASE_LOST, "the node lease has expired"));
-        this.#tell(() => onLeaseExpired?.());
-      },
-      onLost: (error) => {
-        this.#recoveries.close();
-        this.#work.loseAll(error);
-        this.#tell(() => onLeaseLost?.(error));
-      },
-    });
-    this.#lease = lease;
-    if (resolve) this.#requests = new KeyRequests(this.#commands, lease, resolve);
-    this.#takeMembers(cluster);
-    // The registration itself may have brought keys.
-    this.#sinceRevision = (node?.leaseEpoch || revision || 1) - 1;
-    if (onGain ?? record.handsOverKeys) this.#startWatch();
-    if (this.#server.balance)
-      void import("./key-balancer.js").then(({ KeyBalancer }) =>
-        new KeyBalancer(this.#asGroupServer(), this.#runtime).start(),
-      );
-    return lease;
-  }
-
-  #startWatch(): void {
-    if (this.#state === "closed") return;
-    this.#watch ??= new KeyWatch(this.#network, this.#runtime, {
-      server: this.#server.server,
-      revision: this.#sinceRevision,
-      address: () => this.#link.address(),
-      onEvent: (event) => this.#onEvent(event),
-      onResync: (since) => void this.#resync(since),
-    });
-  }
-
-  async #registerNode(
-    record: v1.INodeRecord,
-    seenRevision: number,
-    atMs: number,
-  ): Promise<v1.ICommandResult> {
-    const afterPredecessor = this.#server.incarnation === undefined;
-    const node = { ...record, incarnation: this.#owner.nodeIncarnation };
-    const command = { registerNode: { node, afterPredecessor, seenRevision } };
-    const { response } = await this.#link.call({ command }, atMs - this.#runtime.clock.monotonicMs());
-    const detail = response.error ?? response.result?.error;
-    if (!detail || detail.code === ErrorCode.NO_CHANGE) return response.result ?? {};
-    // The cluster has forgotten some server meanwhile, and has to know that this is no late copy.
-    if (detail.code === ErrorCode.STALE_EPOCH && detail.epoch)
-      return this.#registerNode(record, detail.epoch, atMs);
-    if (!afterPredecessor || detail.code !== ErrorCode.PRECONDITION_FAILED || !detail.epoch)
-      throw HoldfastError.fromDetail(detail);
-    // The clock of an earlier process was ahead of this one's.
-    this.#owner = { ...this.#owner, nodeIncarnation: this.#incarnationAfter(detail.epoch) };
-    return this.#registerNode(record, seenRevision, atMs);
-  }
-
-  #takeMembers({ members, cluster }: v1.IStateAnswer): void {
-    const voters = (members ?? []).flatMap(({ learner, grpcAddress }) => (!learner && grpcAddress) || []);
-    if (voters.length > 0) {
-      const isOrdered = (cluster?.level ?? 0) >= ORDERED_VERSION;
-      this.#endWatch?.reportTo([...this.#settings.nodes, ...voters]);
-      this.#lease?.setCoordinators(voters, isOrdered);
-      this.#link.leavesStalledNodes = isOrdered;
-      this.#commands.hasLifetimes = (cluster?.level ?? 0) >= LIFETIMES_VERSION;
-    }
-    this.#link.learn(voters);
-    if (this.#state === "closed") return;
-    this.#membersTimer = this.#runtime.scheduler.after(MEMBERS_EVERY_MS, () => {
-      void this.#commands
-        .query({ cluster: {} }, this.#deadline())
-        .catch(() => ({}))
-        .then(async (response) => {
-          await this.#checkRegistration();
-          this.#takeMembers(response);
-        });
-    });
-  }
-
-  /** A server that wakes up after the cluster has forgotten it gets no LEASE_LOST for its heartbeats. */
-  async #checkRegistration(): Promise<void> {
-    if (!this.#commands.hasLifetimes || this.leaseLeftMs() > 0) return;
-    const record = await this.#ownRecord().catch(() => null);
-    if (record === null || record?.incarnation === this.#owner.nodeIncarnation) return;
-    const text = `${this.#owner.node} was declared down, and the cluster has forgotten this incarnation`;
-    this.#lease?.lose(new HoldfastError(ErrorCode.LEASE_LOST, text));
-  }
-
-  /** A listener that throws is its program's bug: that surfaces as an uncaught error, outside the library's work. */
-  #tell(listener: () => void): void {
-    queueMicrotask(listener);
-  }
-
-  /** A server that leaves must not begin to work under a key that `onRecall` may have passed. */
-  #gained(key: v1.IResumeKeyRecord): void {
-    const { onGain } = this.#server;
-    if (onGain !== undefined && this.#state === "open") this.#tell(() => onGain(key));
-  }
-
-  #onEvent({ kind, key, effect, nodeRecord }: v1.IEvent): void {
-    if (nodeRecord?.foreign) for (const listener of this.#onServersChanged) listener();
-    if (effect?.key && this.#commands.isMine(effect)) this.#recoveries.now(effect.key);
-    if (!key || !this.#commands.isMine(key)) return;
-    const owned = { key: key.key ?? "", epoch: key.epoch ?? 0 };
-    if (kind === "key-moved") this.#gained(key);
-    else if (kind === "key-recalled") void this.#work.recall(owned);
-    else
-      this.#work.lose(
-        owned,
-        new HoldfastError(ErrorCode.UNKNOWN_KEY, `an operator has removed resume key "${owned.key}"`),
-      );
-  }
-
   async #handOver(owned: OwnedKey): Promise<void> {
     await this.#server.onRecall?.(owned);
     await this.#commands.handOver(owned, this.#deadline()).catch(async () => {
       const kept = await this.get(owned.key);
-      if (kept && this.#commands.isMine(kept)) this.#gained(kept);
+      if (kept && this.#commands.isMine(kept)) this.#events.gained(kept);
     });
   }
-
-  /** Finds in the state what the lost events would have told. A recall needs no such help, since it is repeated. */
-  async #resync(since: number): Promise<void> {
-    const { server: node, onGain } = this.#server;
-    this.#work.forgetIdle();
-    for (const listener of this.#onServersChanged) listener();
-    const read = async (query: v1.IStateQuery): Promise<v1.IStateAnswer> => {
-      for (; this.#state === "open"; await sleep(this.#runtime.scheduler, RETRY_MS)) {
-        const response = await this.#commands.query(query, this.#deadline()).catch(() => null);
-        if (response !== null) return response;
-      }
-      return {};
-    };
-    for (const effect of (await read({ effects: {} })).effects ?? [])
-      if (effect.handedOver) this.#onEvent({ effect });
-    for (let after: string | null = ""; onGain !== undefined && after !== null; ) {
-      const page: v1.IStateAnswer = await read({ keys: { node, after, withState: true } });
-      for (const key of page.keys ?? [])
-        if ((key.ownedRevision ?? 0) > since) this.#onEvent({ kind: "key-moved", key });
-      after = page.nextKey || null;
-    }
-  }
-}
-
-function warn(error: unknown): void {
-  process.emitWarning(error instanceof Error ? (error.stack ?? error.message) : String(error), {
-    code: "HOLDFAST_ROUTE",
-  });
-}
-
-function ownedLifetimeOf(options: KeyLifetime): Required<KeyLifetime> {
-  checkOptions(options, [...DURATIONS, "graceMs"]);
-  const lifetime = lifetimeOf(options);
-  if (lifetime.ttlMs === 0 || lifetime.ttlMs >= OWNED_TTL_MS_MIN) return lifetime;
-  throw invalid("ttlMs", options.ttlMs, `at least ${OWNED_TTL_MS_MIN}`);
-}
-
-/** Throws INVALID_ARGUMENT: the wire would silently cut a duration that does not fit. */
-function lifetimeOf({ ttlMs = 0, timeoutMs = 0 }: KeyLifetime): Required<KeyLifetime> {
-  for (const [name, ms] of [
-    ["ttlMs", ttlMs],
-    ["timeoutMs", timeoutMs],
-  ] as const)
-    if (!(typeof ms === "number" && ms >= 0 && ms <= DURATION_MS_MAX))
-      throw invalid(name, ms, `a number up to ${DURATION_MS_MAX}, which is 49 days`);
-  return { ttlMs: Math.ceil(ttlMs), timeoutMs: Math.ceil(timeoutMs) };
 }
