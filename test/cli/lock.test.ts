@@ -6,10 +6,35 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Guard } from "../../src/cli/lock/guard.js";
 import { type HeldLock, runGuarded } from "../../src/cli/lock/guarded.js";
+import { checkWords } from "../../src/cli/lock/target.js";
+import { buildProgram } from "../../src/cli/program.js";
 import { ErrorCode, HoldfastError } from "../../src/client/index.js";
 import { until } from "../until.js";
 
 const LIFE_MS = 5_000;
+
+describe("the words of holdfast lock", () => {
+  function check(line: string): void {
+    const lock = buildProgram().commands.find((each) => each.name() === "lock") ?? assert.fail();
+    const [name = "", ...command] = lock.parseOptions(line.split(" ")).operands;
+    checkWords(name, command, ["node", "holdfast", "lock", ...line.split(" ")]);
+  }
+
+  it("need a name before --", () => {
+    for (const line of ["-- echo hi", "-- true", "--wait 0 -- echo echo", "-- git log -- file"])
+      assert.throws(() => check(line), /the name of the lock is missing/, line);
+  });
+
+  it("may repeat the name and -- in the command", () => {
+    for (const line of ["a echo hi", "echo -- echo", "a --shared -- git log -- a", "a -- a -- a"])
+      check(line);
+  });
+
+  it("need a command, and lose none of its words to an option", () => {
+    for (const line of ["a", "a --"]) assert.throws(() => check(line), /there is no command/);
+    assert.throws(() => check("a echo hi --shared"), /an option stands among/);
+  });
+});
 
 describe("a command under a lock", function () {
   this.timeout(60_000);

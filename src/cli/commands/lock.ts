@@ -9,8 +9,7 @@ import { Guard } from "../lock/guard.js";
 import { type Ending, runGuarded } from "../lock/guarded.js";
 import { inheritedDescriptors, isUnderNohup } from "../lock/inheritance.js";
 import { hostMs } from "../lock/job.js";
-import { lockTarget } from "../lock/target.js";
-import { quoted } from "../../wire/shell.js";
+import { checkWords, lockTarget } from "../lock/target.js";
 import { millisecondsOf } from "../../wire/typed-values.js";
 
 /** Options of `holdfast lock`. */
@@ -38,16 +37,7 @@ export async function lockAndRun(
   command: readonly string[],
   options: LockCommandOptions,
 ): Promise<number> {
-  if (command.length === 0)
-    throw usageError(
-      `lock ${name}: there is no command to run`,
-      `write holdfast lock ${quoted(name)} -- COMMAND`,
-    );
-  if (process.argv.slice(-command.length).some((word, i) => word !== command[i]))
-    throw usageError(
-      `lock ${name}: an option stands among the words of the command`,
-      `write holdfast lock ${quoted(name)} [OPTIONS] -- COMMAND`,
-    );
+  checkWords(name, command, process.argv);
   const descriptors = inheritedDescriptors();
   if (isUnderNohup()) process.on("SIGHUP", () => {});
   // A message that cannot be written, as after a hangup, must not end the job.

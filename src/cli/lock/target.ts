@@ -1,5 +1,22 @@
 import { lockPath, parseLockName } from "../../wire/named-locks.js";
+import { quoted } from "../../wire/shell.js";
 import { usageError } from "../context.js";
+
+/** The parser drops `--`, and takes options from anywhere. So only the whole line, `argv`, shows what the user meant as the command. */
+export function checkWords(name: string, command: readonly string[], argv: readonly string[]): void {
+  if (argv.at(-command.length - 2) === "--" && argv.at(-command.length - 1) === name)
+    throw usageError("lock: the name of the lock is missing", "write holdfast lock NAME -- COMMAND");
+  if (command.length === 0)
+    throw usageError(
+      `lock ${name}: there is no command to run`,
+      `write holdfast lock ${quoted(name)} -- COMMAND`,
+    );
+  if (argv.slice(-command.length).some((word, i) => word !== command[i]))
+    throw usageError(
+      `lock ${name}: an option stands among the words of the command`,
+      `write holdfast lock ${quoted(name)} [OPTIONS] -- COMMAND`,
+    );
+}
 
 /** The name of a lock as the library takes it. */
 export function lockTarget(name: string, share: string | undefined): string {
