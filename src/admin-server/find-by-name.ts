@@ -1,6 +1,7 @@
 /** Finds named locks and resume keys by a part of their names. Neither is ordered in the state, so each is examined. */
 import type { View } from "../access/views.js";
 import type { ClaimRecord, StateView } from "../state/index.js";
+import { searchable } from "../wire/folded.js";
 import type { v1 } from "../wire/index.js";
 import { BUILT_IN_SHARE, lockPath } from "../wire/named-locks.js";
 import type { Pause } from "./lists.js";
@@ -97,14 +98,14 @@ class Best<Item> {
   private kept: Ranked<Item>[] = [];
   /** What comes after this one cannot be among them. */
   private last: Ranked<Item> | undefined;
-  private readonly lowerText: string;
+  private readonly wanted: string;
 
   constructor(private readonly text: string) {
-    this.lowerText = text.toLowerCase();
+    this.wanted = searchable(text);
   }
 
   matches(name: string): boolean {
-    return this.text === "" || name.toLowerCase().includes(this.lowerText);
+    return this.text === "" || searchable(name).includes(this.wanted);
   }
 
   add(name: string, needsAttention: boolean, item: Item): void {

@@ -1,4 +1,5 @@
 import type { Decoded } from "../wire/decoded.js";
+import { searchable } from "../wire/folded.js";
 import type { v1 } from "../wire/index.js";
 import { type AskedCluster, askAny } from "../admin/ask.js";
 import { isAdvisory, isToEnd, protocolOf, type ShownLock, WEBDAV_CLIENT } from "../admin/records.js";
@@ -25,7 +26,7 @@ const LOCKS_SHOWN = 3;
 interface Kept {
   readonly view: Omit<OpenFileView, "waiting">;
   readonly openedMs: number;
-  /** What is searched, in lower case. */
+  /** What is searched. */
   readonly words: string;
 }
 
@@ -74,9 +75,9 @@ export class OpenFiles {
     for (const { who, holders } of waits)
       for (const { handle } of holders)
         waiting.set(handle, [...(waiting.get(handle) ?? []), nameOf(who).name]);
-    const wanted = word.toLowerCase();
+    const wanted = searchable(word);
     const found = this.files.filter(
-      ({ words, view }) => words.includes(wanted) || nameIn(view).toLowerCase().includes(wanted),
+      ({ words, view }) => words.includes(wanted) || searchable(nameIn(view)).includes(wanted),
     );
     // A list of one page can be read while it grows.
     const until = upTo === 0 || found.length <= SHOWN ? Infinity : upTo;
@@ -184,7 +185,7 @@ export function viewOf(
   return {
     view,
     openedMs: handle.openedMs,
-    words: `${file} ${who} ${from} ${view.protocol} ${view.node}`.toLowerCase(),
+    words: searchable(`${file} ${who} ${from} ${view.protocol} ${view.node}`),
   };
 }
 

@@ -2,6 +2,7 @@ import { type AskedCluster, askOne, within } from "../admin/ask.js";
 import { collectStatus } from "../admin/status.js";
 import type { AuditEntry } from "../runtime/audit.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import { searchable } from "../wire/folded.js";
 import { storedWords, withActionNamed, withoutEchoes } from "./audit-actions.js";
 import type { Names } from "./names.js";
 import type { AuditLine, AuditView } from "./picture.js";
@@ -16,7 +17,7 @@ const WORDS_ASKED = 4;
 
 /** The latest lines of all nodes' audit logs that show each word of `text`, by the nodes' clocks. Rejects if the caller is not an operator. */
 export async function recentAudit(cluster: AskedCluster, names: Names, text = ""): Promise<AuditView> {
-  const words = text.toLowerCase().split(/\s+/).filter(Boolean);
+  const words = searchable(text).split(/\s+/).filter(Boolean);
   const timeoutMs = words.length === 0 ? within(cluster, NODE_TIMEOUT_MS).timeoutMs : SEARCH_TIMEOUT_MS;
   const logs = await Promise.all(
     (await collectStatus(cluster)).map(async ({ node, address, error }) => {
@@ -90,10 +91,9 @@ function shows(
   { user, action, target, result, node, protocol, address, error }: AuditLine,
   word: string,
 ): boolean {
-  return [user.name, user.sid, action, target, result, node, protocol, address, error]
-    .join(" ")
-    .toLowerCase()
-    .includes(word);
+  return searchable(
+    [user.name, user.sid, action, target, result, node, protocol, address, error].join(" "),
+  ).includes(word);
 }
 
 /** Nothing for a line that a crash or a full disk has cut. */

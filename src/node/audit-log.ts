@@ -6,6 +6,7 @@ import type { Clock, Log, PromMeter } from "../runtime/index.js";
 import { LogSink, STDOUT } from "../runtime/log-sink.js";
 import { LineLimit } from "../runtime/line-limit.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import { searchable } from "../wire/folded.js";
 import { printableJson } from "../wire/format.js";
 import { shorten } from "../wire/text.js";
 import type { NodeConfig } from "./config.js";
@@ -100,7 +101,7 @@ export class AuditLog implements Audit {
     this.sink.write(this.file === STDOUT ? printableJson(line) : line, AUDIT_BUFFER_BYTES_MAX, this.dropped);
   }
 
-  /** The last whole lines of the file, oldest first. With `words`: the last of those that contain one, in any case. */
+  /** The last whole lines of the file, oldest first. With `words`: the last of those that contain one, in any case and Unicode form. */
   async recent(words: readonly string[] = []): Promise<string[]> {
     if (this.file === STDOUT)
       throw new HoldfastError(
@@ -112,7 +113,7 @@ export class AuditLog implements Audit {
       const found = await stat(this.file);
       // Reading a pipe would take the lines from its collector.
       if (!found.isFile()) throw new Error("it is not a regular file");
-      const wanted = words.map((word) => word.toLowerCase());
+      const wanted = words.map(searchable);
       const lines: string[] = [];
       let bytes = 0;
       for await (const line of linesBackwards(this.file, found.size, wanted)) {
@@ -150,8 +151,8 @@ export class AuditLog implements Audit {
 /** The whole lines that end before `size` and contain one of the words, the last first. Without words: all. */
 async function* linesBackwards(file: string, size: number, words: readonly string[]): AsyncIterable<string> {
   const matches = (text: string) => {
-    const lower = text.toLowerCase();
-    return words.length === 0 || words.some((word) => lower.includes(word));
+    const searched = searchable(text);
+    return words.length === 0 || words.some((word) => searched.includes(word));
   };
   for (let end = size; end > 0; ) {
     const start = Math.max(0, end - RECENT_BYTES);

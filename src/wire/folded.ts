@@ -18,3 +18,9 @@ export function folded(name: string): string {
 export function isSamePath(a: string, b: string): boolean {
   return folded(a) === folded(b);
 }
+
+/** What a search compares, so that it finds a name in any letter case and Unicode form. Unlike `folded`, it is fast on long texts. */
+export function searchable(text: string): string {
+  // The small form of a sigma depends on whether the word ends there, which a part of a name does not tell.
+  return text.toLowerCase().normalize("NFC").replaceAll("ς", "σ");
+}

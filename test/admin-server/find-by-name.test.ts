@@ -71,4 +71,17 @@ describe("the search for locks and keys", function () {
     const { names, keysFound } = await find(key, release);
     assert.deepEqual([keysFound, names], [1, []]);
   });
+
+  it("finds a name in any Unicode form, and by a part that ends with a sigma", async () => {
+    const spellings = ["cafe\u0301", "caf\u00e9"];
+    for (const name of [...spellings, "ΟΔΟΣΑ"]) {
+      claim(name);
+      world.ok({ acquireLock: { claim: { id: guid(name), name, timeoutMs: 5_000, node: "n1" } } });
+    }
+    for (const text of spellings) {
+      const { names, locksFound } = await find(text.toUpperCase());
+      assert.deepEqual([names, locksFound], [spellings, 2]);
+    }
+    assert.deepEqual((await find("ΟΔΟΣ")).names, ["ΟΔΟΣΑ"]);
+  });
 });

@@ -190,6 +190,13 @@ describe("the console's open files", () => {
     assert.deepEqual(shown("desk (2001:"), ["desk (2001:, 2001:db8::1", clientAddress]);
   });
 
+  it("are searched in one Unicode form, whichever the path has", () => {
+    for (const path of ["CAF\u00c9", "cafe\u0301"]) {
+      const handle = new v1.HandleRecord({ share: "demo", path }) as Decoded<v1.IHandleRecord>;
+      assert.match(viewOf(handle, undefined, undefined, 0).words, /^demo:\/caf\u00e9 /);
+    }
+  });
+
   it("name a domain user as the SMB login did", () => {
     const shown = (principal: string, clientName: string) => {
       const { who, sid, from } = viewOf(

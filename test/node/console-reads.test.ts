@@ -40,6 +40,9 @@ describe("the recent lines of the audit log", () => {
       const reads = "open-read ä\n".repeat(100_000);
       writeFileSync(file, `Drain n1\n${reads}cordon n2\n${"x".repeat(600_000)}\n${reads}drain, cut`);
       assert.deepEqual(await log.recent(["dRAIN", "cordon"]), ["Drain n1", "cordon n2"]);
+      const spellings = ["caf\u00e9", "cafe\u0301"];
+      writeFileSync(file, `${spellings.join("\n")}\ncafe\n`);
+      for (const word of spellings) assert.deepEqual(await log.recent([word.toUpperCase()]), spellings);
       rmSync(file);
       await assert.rejects(log.recent(), /the audit log .* cannot be read: ENOENT/);
     } finally {
