@@ -36,7 +36,7 @@ export async function listings({ counts, cluster, cli, rounds }: Listings): Prom
   let heldMs = 0;
   for (const { library, table } of all) {
     await rounds.inTurns([library, table]);
-    heldMs = Math.max(heldMs, await most(cluster, "event_loop_delay_max_ms"));
+    heldMs = Math.max(heldMs, 1_000 * (await most(cluster, "event_loop_delay_max_seconds")));
   }
   return [
     ...all.flatMap(({ count, library, table }) => [

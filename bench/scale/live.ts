@@ -106,7 +106,7 @@ async function takeover(cluster: readonly ScaleNode[], sessions: number, note: N
   const each = probes.map((probe) => ({ name: probe.name, ...probe.take() }));
   if (process.env["REALTIME"] === "1") for (const pid of timed) await schedule("--other", pid);
   for (const survivor of survivors) {
-    const longest = await survivor.metric("event_loop_delay_max_ms");
+    const longest = await survivor.longestDelayMs();
     note(`longest loop delay of ${survivor.node.name}, up to 20 s back`, longest, "ms");
   }
   for (const { name, longestMs, longestFromMs, count, told } of each) {
@@ -140,7 +140,7 @@ export async function snapshot(
   const leader = await leaderOf(cluster);
   // The gauge looks back at most twenty seconds.
   await sleep(21_000);
-  note("leader's longest loop delay before", await leader.metric("event_loop_delay_max_ms"), "ms");
+  note("leader's longest loop delay before", await leader.longestDelayMs(), "ms");
   const { name, raftId, grpc, http } = newcomer.node;
   const began = performance.now();
   const beganAt = Date.now();
@@ -149,12 +149,12 @@ export async function snapshot(
   let longestMs = 0;
   const target = await leader.metric("raft_applied_index");
   await newcomer.until("to have the state", SNAPSHOT_LIMIT_MS, async () => {
-    longestMs = Math.max(longestMs, await leader.metric("event_loop_delay_max_ms"));
+    longestMs = Math.max(longestMs, await leader.longestDelayMs());
     return (await newcomer.metric("raft_applied_index")) >= target;
   });
   note("snapshot to an empty node until applied", performance.now() - began, "ms", 60_000);
   await sleep(1_000);
-  longestMs = Math.max(longestMs, await leader.metric("event_loop_delay_max_ms"));
+  longestMs = Math.max(longestMs, await leader.longestDelayMs());
   note("leader's longest loop delay meanwhile", longestMs, "ms", 50);
   const holds = holdsSince(leader.node.data, beganAt);
   note("leader's longest hold meanwhile, its own on a core", longestOf(holds, "ranMs"), "ms", 50);

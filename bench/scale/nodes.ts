@@ -58,6 +58,10 @@ export class ScaleNode {
     return found;
   }
 
+  async longestDelayMs(): Promise<number> {
+    return 1_000 * (await this.metric("event_loop_delay_max_seconds"));
+  }
+
   async metric(name: string): Promise<number> {
     const value = (await this.metrics()).get(name);
     if (value === undefined) throw new Error(`${this.node.name} has no metric ${name}`);

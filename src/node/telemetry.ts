@@ -163,11 +163,8 @@ export function metricsText(
       meter.gauge("virtual_ip_held", held ? 1 : 0, { address });
       meter.gauge("virtual_ip_connections", smbConnections + nfsConnections + webdavConnections, { address });
     }
-    // The second name of each is that of the first release, and goes with the next one.
-    for (const suffix of ["_total", ""]) {
-      meter.total(`log_lines_dropped${suffix}`, logLinesDropped());
-      meter.total(`process_cpu_seconds${suffix}`, (cpu.user + cpu.system) / 1e6);
-    }
+    meter.total("log_lines_dropped_total", logLinesDropped());
+    meter.total("process_cpu_seconds_total", (cpu.user + cpu.system) / 1e6);
     setConditionGauges(conditions());
     setSpaceGauges(view.measuredSpace());
     setBudgetGauges(replica);

@@ -11,10 +11,7 @@ const OBSERVED_MAX = 128;
 
 type Labels = Record<string, string>;
 
-/**
- * Prometheus wants seconds. What is measured in milliseconds is shown in both: the names with `_ms` are those of the first release,
- * and go with the next one.
- */
+/** The code measures in milliseconds, and Prometheus wants seconds. */
 const MS = /_ms$/;
 const inSeconds = (name: string): string => name.replace(MS, "_seconds");
 
@@ -56,7 +53,7 @@ export class PromMeter implements Meter {
   }
 
   gauge(name: string, value: number, labels?: Labels): void {
-    if (MS.test(name)) this.gauge(inSeconds(name), value / 1_000, labels);
+    if (MS.test(name)) return this.gauge(inSeconds(name), value / 1_000, labels);
     try {
       let gauge = this.#gauges.get(name);
       if (gauge === undefined) {
@@ -71,7 +68,7 @@ export class PromMeter implements Meter {
   }
 
   forget(name: string, labels: Labels): void {
-    for (const each of [name, inSeconds(name)]) this.#gauges.get(each)?.remove(labels);
+    this.#gauges.get(inSeconds(name))?.remove(labels);
   }
 
   /** Shows a counter that is kept elsewhere, under exactly this name. */
@@ -92,7 +89,7 @@ export class PromMeter implements Meter {
   #sortObserved(): void {
     for (const [name, value, labels] of this.#observed.splice(0)) {
       if (MS.test(name)) this.#observe(inSeconds(name), value / 1_000, labels, DURATION_BUCKETS_S);
-      this.#observe(name, value, labels, DURATION_BUCKETS_MS);
+      else this.#observe(name, value, labels, DURATION_BUCKETS_MS);
     }
   }
 

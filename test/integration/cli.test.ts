@@ -489,12 +489,12 @@ describe("the command line against a cluster", function () {
     for (const { http } of cluster.nodes) {
       const metrics = await (await fetch(`http://${http}/metrics`)).text();
       for (const name of [
-        "fsync_ms_bucket",
-        "event_loop_delay_ms_bucket",
+        "fsync_seconds_bucket",
+        "event_loop_delay_seconds_bucket",
         "raft_term",
         "sessions",
         "handles",
-        "lease_left_ms",
+        "lease_left_seconds",
       ]) {
         assert.match(metrics, new RegExp(`^holdfast_${name}[ {]`, "m"), name);
       }

@@ -3,8 +3,8 @@ import { noteRepeat } from "../repeated.js";
 import { until } from "../until.js";
 
 /** A bound of the histograms' buckets: the last below the 200 ms from which a node itself counts a stall against its leadership. */
-const STALL_MS = 128;
-const HISTOGRAMS = { event_loop_delay_ms: "event loop", fsync_ms: "disk" };
+const STALL_S = 0.128;
+const HISTOGRAMS = { event_loop_delay_seconds: "event loop", fsync_seconds: "disk" };
 const METRICS_WITHIN_MS = 5_000;
 /** A write is measured only when it has ended. */
 const MEASURED_WITHIN_MS = 5_000;
@@ -41,13 +41,13 @@ function valueOf(text: string, series: string): number {
 
 /** How many observations of a histogram were stalls. */
 function stallsIn(text: string, histogram: string): number {
-  return valueOf(text, `${histogram}_count`) - valueOf(text, `${histogram}_bucket\\{.*le="${STALL_MS}".*\\}`);
+  return valueOf(text, `${histogram}_count`) - valueOf(text, `${histogram}_bucket\\{.*le="${STALL_S}".*\\}`);
 }
 
 function stallOf(before: string | null, after: string | null): string | undefined {
   if (before === null || after === null) return "did not respond";
   // A stall has its effect up to a lease later, so one shortly before the attempt counts too.
-  if (valueOf(before, "event_loop_delay_max_ms") > STALL_MS) return "had a stalled event loop";
+  if (valueOf(before, "event_loop_delay_max_seconds") > STALL_S) return "had a stalled event loop";
   for (const [histogram, what] of Object.entries(HISTOGRAMS)) {
     const stalls = stallsIn(after, histogram);
     // A restart sets the count back.

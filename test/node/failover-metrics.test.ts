@@ -14,7 +14,7 @@ async function lines(meter: PromMeter): Promise<string[]> {
 }
 
 describe("metrics of failovers", () => {
-  it("are the phases of the latest record of each kind, in milliseconds", async () => {
+  it("are the phases of the latest record of each kind, in seconds", async () => {
     const meter = new PromMeter();
     const phases = {
       detectUs: 900_000,
@@ -31,16 +31,16 @@ describe("metrics of failovers", () => {
     const told = await lines(meter);
     for (const line of [
       'holdfast_last_failover_id{kind="failover"} 3',
-      'holdfast_last_failover_phase_ms{kind="failover",phase="detect"} 900',
-      'holdfast_last_failover_phase_ms{kind="failover",phase="elect"} 50.5',
-      'holdfast_last_failover_phase_ms{kind="failover",phase="fence"} 100',
-      'holdfast_last_failover_phase_ms{kind="failover",phase="reassign"} 2.25',
-      'holdfast_last_failover_phase_ms{kind="failover",phase="reclaim"} 7',
-      'holdfast_last_failover_client_gap_ms{kind="failover"} 1060',
+      'holdfast_last_failover_phase_seconds{kind="failover",phase="detect"} 0.9',
+      'holdfast_last_failover_phase_seconds{kind="failover",phase="elect"} 0.0505',
+      'holdfast_last_failover_phase_seconds{kind="failover",phase="fence"} 0.1',
+      'holdfast_last_failover_phase_seconds{kind="failover",phase="reassign"} 0.00225',
+      'holdfast_last_failover_phase_seconds{kind="failover",phase="reclaim"} 0.007',
+      'holdfast_last_failover_client_gap_seconds{kind="failover"} 1.06',
       'holdfast_last_failover_sessions{kind="failover"} 12',
       'holdfast_last_failover_sessions_measured{kind="failover"} 11',
       'holdfast_last_failover_id{kind="transfer"} 2',
-      'holdfast_last_failover_phase_ms{kind="transfer",phase="fence"} 4',
+      'holdfast_last_failover_phase_seconds{kind="transfer",phase="fence"} 0.004',
     ])
       assert.ok(told.includes(line), `${line} is not in\n${told.join("\n")}`);
   });
@@ -50,8 +50,8 @@ describe("metrics of failovers", () => {
     failoverGauges(meter, [record(1, "failover", { reclaimUs: 0 })]);
     failoverGauges(meter, [record(1, "failover", { reclaimUs: 5_000 })]);
     const reclaim = (told: string[]) =>
-      told.find((line) => line.includes('phase_ms{kind="failover",phase="reclaim"}'));
-    assert.match(reclaim(await lines(meter)) ?? "", / 5$/);
+      told.find((line) => line.includes('phase_seconds{kind="failover",phase="reclaim"}'));
+    assert.match(reclaim(await lines(meter)) ?? "", / 0\.005$/);
     failoverGauges(meter, [record(1, "failover", { reclaimUs: 5_000 }), record(2, "failover")]);
     assert.match(reclaim(await lines(meter)) ?? "", / 0$/);
   });

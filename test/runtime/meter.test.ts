@@ -9,6 +9,7 @@ describe("PromMeter", () => {
     meter.count("proposals", 2);
     meter.count("frames_total", 5, { peer: "n2" });
     meter.gauge("term", 7);
+    meter.gauge("lease_left_ms", 1_500);
     meter.observe("fsync_ms", 3);
     meter.observe("fsync_ms", 300);
     const text = await meter.text();
@@ -16,8 +17,10 @@ describe("PromMeter", () => {
     assert.match(text, /^holdfast_proposals_total 3$/m);
     assert.match(text, /^holdfast_frames_total\{peer="n2"\} 5$/m);
     assert.match(text, /^holdfast_term 7$/m);
-    assert.match(text, /^holdfast_fsync_ms_bucket\{le="4"\} 1$/m);
-    assert.match(text, /^holdfast_fsync_ms_count 2$/m);
+    assert.match(text, /^holdfast_fsync_seconds_bucket\{le="0.004"\} 1$/m);
+    assert.match(text, /^holdfast_fsync_seconds_count 2$/m);
+    assert.match(text, /^holdfast_lease_left_seconds 1\.5$/m);
+    assert.doesNotMatch(text, /^holdfast_\w+_ms/m);
     assert.match(text, /^holdfast_meter_misuse_total 0$/m);
   });
 
