@@ -1,15 +1,8 @@
 // The consensus core alone: members in memory, no disk, no network, one thread. Proposes batches, delivers everything until
 // nothing moves, and repeats. SECONDS_MAX per row (default 2), JSON=file for the figures, START_INDEX to begin elsewhere.
 import { writeFileSync } from "node:fs";
-import {
-  EMPTY_CONF_STATE,
-  foundingState,
-  type Message,
-  NO_LIMIT,
-  type RaftMember,
-  type RaftOptions,
-  restoreRaft,
-} from "../src/raft/index.js";
+import { type Message, NO_LIMIT, type RaftMember, type RaftOptions, restoreRaft } from "../src/raft/index.js";
+import { EMPTY_CONF_STATE, foundingState } from "../test/raft/support/members.js";
 
 const PAYLOAD_BYTES = 128;
 const INFLIGHT_MESSAGES = 256;

@@ -36,7 +36,7 @@ export { Handle, type ByteRange, type FileAttributes, type LockGrant, type LockO
 export type { KeyCallOptions, KeyLifetime, OnceOptions } from "./key-options.js";
 export type { EffectContext, KeyRequest, ResolveEffect } from "./key-requests.js";
 export type { KeyOfRequest, RequestHandler, RoutedKey, RouteOptions, UpgradeHandler } from "./key-route.js";
-export type { KeyServer, KeyServerOptions } from "./key-server.js";
+export type { KeyServerOptions } from "./key-server.js";
 export type { KeyContext } from "./key-tenure.js";
 export { NOT_DONE, RequestFailed } from "./key-values.js";
 export { ResumeKeys } from "./keys.js";

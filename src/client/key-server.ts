@@ -9,14 +9,6 @@ import type { KeyCallOptions } from "./key-options.js";
 import type { ResolveEffect } from "./key-requests.js";
 import type { ClientNetwork } from "./transport-api.js";
 
-/** What identifies a file server to the cluster. */
-export interface KeyServer {
-  /** Its name; registered with the cluster at the first use. */
-  readonly server: string;
-  /** Grows with each start of the server: a higher one takes over what a lower one held. */
-  readonly incarnation: number;
-}
-
 /** A file server as `connectKeys` takes it. */
 export interface KeyServerOptions {
   /** Its name; registered with the cluster at the first use. */

@@ -1,4 +1,4 @@
-import type { DropReason, DurableState, Effects, ProposeResult, Role } from "./effects.js";
+import type { DropReason, Effects, ProposeResult, Role } from "./effects.js";
 import type { Message } from "./message.js";
 import type { ConfChange, ConfState, Entry, Index, RaftId, SnapshotMeta, Term } from "./types.js";
 
@@ -130,6 +130,3 @@ export interface RaftMember {
   entries(from: Index, to: Index, bytesMax: number): readonly Entry[];
   status(): RaftStatus;
 }
-
-/** Makes a member from what its disk holds. Throws only for broken invariants of the durable state. */
-export type RestoreRaft = (options: RaftOptions, durable: DurableState) => RaftMember;

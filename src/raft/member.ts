@@ -1,5 +1,5 @@
 import type { RaftMember, RaftOptions, RaftStatus } from "./api.js";
-import { EMPTY_CONF_STATE, toConfState } from "./conf/config.js";
+import { toConfState } from "./conf/config.js";
 import { Core } from "./core.js";
 import { applied, drain, hasEffects, persisted } from "./drain.js";
 import type { DropReason, DurableState, Effects, ProposeResult } from "./effects.js";
@@ -232,42 +232,4 @@ export function restoreRaft(options: RaftOptions, durable: DurableState): RaftMe
   const problems = validateOptions(options);
   if (problems.length > 0) throw new RangeError(`raft settings: ${problems.join("; ")}`);
   return new Member(new Core(options, durable, PRODUCTION_MODE));
-}
-
-/** Index of the state that every bootstrap member starts with. */
-const BOOTSTRAP_INDEX = 1;
-
-/**
- * The durable state of a bootstrap member: an empty state machine at index 1 with the first configuration, as if a
- * snapshot had been installed. So a member that joins later, which starts from nothing, is always brought up by a
- * snapshot, and can never replay the log against a configuration that it was not bootstrapped with.
- */
-export function foundingState(confState: ConfState): DurableState {
-  return {
-    hardState: { term: 1, vote: NONE, commit: BOOTSTRAP_INDEX },
-    confState,
-    confIndex: BOOTSTRAP_INDEX,
-    snapshotIndex: BOOTSTRAP_INDEX,
-    snapshotTerm: 1,
-    entries: [],
-    appliedIndex: BOOTSTRAP_INDEX,
-  };
-}
-
-/** The durable state of a member that waits to be added to a group: nothing, not even a configuration. */
-export function joiningState(): DurableState {
-  return {
-    hardState: { term: 0, vote: NONE, commit: 0 },
-    confState: EMPTY_CONF_STATE,
-    confIndex: 0,
-    snapshotIndex: 0,
-    snapshotTerm: 0,
-    entries: [],
-    appliedIndex: 0,
-  };
-}
-
-/** Makes a bootstrap member of a new group. The shell must have stored `foundingState` before anything leaves. */
-export function createRaft(options: RaftOptions, confState: ConfState): RaftMember {
-  return restoreRaft(options, foundingState(confState));
 }

@@ -6,7 +6,7 @@ import type { Message } from "./message.js";
 
 /**
  * Where the core reproduces etcd to the letter although our own use of it is stricter. Only the driver of etcd's test
- * files asks for it; `createRaft` and `restoreRaft` always use PRODUCTION_MODE.
+ * files asks for it; `restoreRaft` always uses PRODUCTION_MODE.
  */
 export interface CoreMode {
   /** etcd without asynchronous storage writes: entries are applied after, but in the same turn as, their write. */

@@ -1,8 +1,4 @@
-/**
- * The test kit: conformance suites, a share in memory, seeded parts under virtual time, and checkers. It is for programs
- * that build on Holdfast or on its consensus core; nothing here runs in production.
- */
-export * from "./checkers/index.js";
+/** The test kit: conformance suites, and a share in memory. Nothing here runs in production. */
 export { CommandRecorder } from "./command-recorder.js";
 export {
   fileServerConformance,
@@ -11,10 +7,8 @@ export {
   type RunningServer,
   type StopPoint,
 } from "./file-server-conformance.js";
-export * from "./linearizability/index.js";
 export { MemoryShare } from "./memory/memory-share.js";
 export * from "./memory/memory-vfs.js";
-export * from "./sim/index.js";
 export {
   type ConformanceHooks,
   type ConformanceSubject,

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { Vfs, VfsFile, VfsStat } from "../vfs/api.js";
+import type { Vfs } from "../vfs/api.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 
 /** One promise of the Vfs interface, as a test on an empty share. */
@@ -8,30 +8,10 @@ export interface VfsCase {
   readonly run: (vfs: Vfs) => Promise<void>;
 }
 
-type FirstStat = Omit<VfsStat, "modifiedTicks" | "createdTicks" | "mode">;
-type FirstFile = Omit<VfsFile, "stat" | "setAttributes"> & { stat(): Promise<FirstStat> };
-
-/** A `Vfs` as the first release had it. */
-interface FirstVfs
-  extends Omit<Vfs, "stat" | "open" | "create" | "names" | "unlisted" | "statAll" | "adopt" | "space"> {
-  stat(path: string): Promise<FirstStat | null>;
-  open(path: string, options: { readonly write: boolean }): Promise<FirstFile>;
-  create(path: string): Promise<FirstFile>;
-}
-
-/** A case that takes either, and asks of a first one what was promised then. */
-interface EitherCase extends VfsCase {
-  run(this: void, vfs: Vfs | FirstVfs): Promise<void>;
-}
-
-function isPresent(vfs: Vfs | FirstVfs): vfs is Vfs {
-  return "space" in vfs;
-}
-
 const bytes = (text: string) => new TextEncoder().encode(text);
 const text = (data: Uint8Array) => new TextDecoder().decode(data);
 
-async function put(vfs: FirstVfs, path: string, content: string): Promise<string> {
+async function put(vfs: Vfs, path: string, content: string): Promise<string> {
   const file = await vfs.create(path);
   await file.write(0, bytes(content));
   await file.sync();
@@ -40,7 +20,7 @@ async function put(vfs: FirstVfs, path: string, content: string): Promise<string
   return fileId;
 }
 
-async function get(vfs: FirstVfs, path: string): Promise<string> {
+async function get(vfs: Vfs, path: string): Promise<string> {
   const file = await vfs.open(path, { write: false });
   const data = await file.read(0, 1 << 20);
   await file.close();
@@ -57,7 +37,7 @@ export async function rejects(code: ErrorCode, operation: Promise<unknown>): Pro
 }
 
 /** What every implementation of a share must do; run each case on a fresh, empty one. */
-export const vfsConformance: readonly EitherCase[] = [
+export const vfsConformance: readonly VfsCase[] = [
   {
     name: "answers null for what is not there, and a folder for the root",
     run: async (vfs) => {
@@ -180,7 +160,6 @@ export const vfsConformance: readonly EitherCase[] = [
       assert.equal(stat?.modifiedMs, 1_600_000_000_123);
       await vfs.setAttributes("f", { readOnly: false });
       assert.equal((await vfs.stat("f"))?.readOnly, false);
-      if (!isPresent(vfs)) return;
       await vfs.setAttributes("f", { modifiedMs: -1_500, modifiedTicks: 9_999, accessedMs: 1 });
       const { modifiedMs, modifiedTicks } = (await vfs.stat("f")) ?? {};
       assert.deepEqual({ modifiedMs, modifiedTicks }, { modifiedMs: -1_500, modifiedTicks: 9_999 });
@@ -222,7 +201,6 @@ export const vfsConformance: readonly EitherCase[] = [
   {
     name: "tells how much room there is",
     run: async (vfs) => {
-      if (!isPresent(vfs)) return;
       const { totalBytes, freeBytes, availableBytes } = await vfs.space();
       assert.ok(
         totalBytes > 0 && freeBytes <= totalBytes && availableBytes <= freeBytes && availableBytes >= 0,
@@ -232,7 +210,7 @@ export const vfsConformance: readonly EitherCase[] = [
   {
     name: "shows symbolic links to POSIX sessions, if it has them",
     run: async (vfs) => {
-      if (!isPresent(vfs) || !vfs.symlink || !vfs.readLink) return;
+      if (!vfs.symlink || !vfs.readLink) return;
       await vfs.symlink("s", "../nowhere");
       await rejects(ErrorCode.OBJECT_NAME_COLLISION, vfs.symlink("s", "other"));
       await vfs.rename("s", "t");
@@ -249,7 +227,7 @@ export const vfsConformance: readonly EitherCase[] = [
     name: "keeps the labels of POSIX sessions, if it shows any",
     run: async (vfs) => {
       await put(vfs, "f", "content");
-      if (!isPresent(vfs) || !(await vfs.stat("f", { posix: true }))?.posix) return;
+      if (!(await vfs.stat("f", { posix: true }))?.posix) return;
       await vfs.setAttributes("f", { labels: { mode: 0o1440, uid: 12, gid: 34 } });
       await vfs.setAttributes("f", { labels: { gid: 56 } });
       const { posix, mode, readOnly } = (await vfs.stat("f", { posix: true })) ?? {};

@@ -7,7 +7,7 @@ import {
   type LockInput,
   type LockOutput,
   type Operation,
-} from "../../src/testing/index.js";
+} from "../../src/testing/linearizability/index.js";
 import { checkCounters } from "./counters.js";
 import type { Fencing } from "./fences.js";
 import { LateWrites } from "./late-writes.js";

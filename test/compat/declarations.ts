@@ -18,7 +18,7 @@ export const RELEASES = [
 export type Release = (typeof RELEASES)[number];
 
 /** The entry points of the package: `holdfast/NAME` is `src/NAME/index.ts`. */
-export const ENTRIES = ["client", "raft", "testing"] as const;
+export const ENTRIES = ["client", "testing"] as const;
 
 export const GENERATED = "gen/holdfast.d.ts";
 

@@ -40,15 +40,16 @@ type Maker<T> = T extends abstract new (...args: infer A) => unknown ? (...args:
 type Wide<T> = T extends number ? number : T extends string ? string : T;
 `;
 
-/** Releases up to 0.5.0 exported the simulated worlds. No manual showed them, so programs have no promise of them. */
-const WITHDRAWN = /^testing\/(cluster-world\/|core-world\/|run-report\.)/;
+/** Releases up to 0.5.0 exported these too. No manual showed them, so programs have no promise of them. */
+const WITHDRAWN =
+  /^testing\/(cluster-world\/|core-world\/|run-report\.|checkers\/|linearizability\/|sim\/)| KeyServer$/;
 
 /** The program. Each check stands on a line of its own, which ends with its name. */
 export function everyExport(then: Declarations): string {
   const lines = ENTRIES.flatMap((entry) => [
     `import * as ${entry} from "holdfast/${entry}";`,
     ...exportsOf(then, `${entry}/index.d.ts`)
-      .filter(({ path }) => !WITHDRAWN.test(path))
+      .filter(({ path, name }) => !WITHDRAWN.test(`${path} ${name}`))
       .flatMap((each) => checksOf(entry, each, then)),
   ]);
   return `${PRELUDE}${[...lines, ...messages(then[GENERATED] ?? "")].join("\n")}\n`;

@@ -6,17 +6,14 @@ import type { Release } from "./declarations.js";
  */
 export const GROWN: Readonly<Record<Release, readonly string[]>> = {
   "0628d62": [
-    // Later programs call `holdBack` and `sendSnapshot`, and read `answers`; a core of one's own lacks them.
-    "makes raft.RaftMember",
-    "makes raft.RaftStatus",
-    "makes raft.RestoreRaft",
     // An inode that does not come from `newInode` lacks the later attributes.
     "uses testing.MemoryShare",
-    // Later cases of a program's own may call `space`. Those of `vfsConformance` take a share of either release.
+    // Later cases call `space`, which a share of that release lacks.
     "uses testing.VfsCase",
+    "uses testing.vfsConformance",
   ],
   // `Meter.forget` is optional, so that a meter of 0628d62 will do: a program that calls it writes `forget?.(`.
-  "93b55f2": ["uses client.processRuntime", "uses testing.SimProcess"],
+  "93b55f2": ["uses client.processRuntime"],
   "8172e4c2": [],
   ee0a8eae: [],
   "0481aa60": [],

@@ -7,11 +7,11 @@ import {
   type Effects,
   type Entry,
   EntryKind,
-  foundingState,
   type HardState,
   type Message,
   type RaftOptions,
 } from "../../src/raft/index.js";
+import { foundingState } from "../raft/support/members.js";
 import { checkInvariants } from "../../src/raft/invariants.js";
 import { Member } from "../../src/raft/member.js";
 import { PRODUCTION_MODE } from "../../src/raft/state.js";

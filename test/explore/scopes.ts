@@ -1,4 +1,5 @@
-import { ConfTransition, parseChanges } from "../../src/raft/index.js";
+import { ConfTransition } from "../../src/raft/index.js";
+import { parseChanges } from "../raft/support/describe.js";
 import type { Scope } from "./search.js";
 
 const SMALL: Scope = {

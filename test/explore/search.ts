@@ -2,7 +2,6 @@ import type { Core } from "../../src/raft/core.js";
 import {
   type ConfChange,
   type ConfState,
-  EMPTY_CONF_STATE,
   EntryKind,
   type Message,
   MessageKind,
@@ -10,6 +9,7 @@ import {
   type RaftId,
   type RaftOptions,
 } from "../../src/raft/index.js";
+import { EMPTY_CONF_STATE } from "../raft/support/members.js";
 import { ProgressState } from "../../src/raft/progress/progress.js";
 import { hup } from "../../src/raft/roles/election.js";
 import { awaitedBy } from "../../src/raft/roles/pair-commit.js";

@@ -1,6 +1,7 @@
 import { Changer, type ChangeResult } from "../../src/raft/conf/changer.js";
 import { type Config, describeConfig, EMPTY_CONFIG } from "../../src/raft/conf/config.js";
-import { NO_LIMIT, parseChanges } from "../../src/raft/index.js";
+import { NO_LIMIT } from "../../src/raft/index.js";
+import { parseChanges } from "../raft/support/describe.js";
 import { Tracker } from "../../src/raft/progress/tracker.js";
 import type { TestCase } from "./datadriven.js";
 import { describeTracker } from "./print.js";

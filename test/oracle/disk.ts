@@ -1,5 +1,5 @@
 import type { Entry, HardState, SnapshotMeta } from "../../src/raft/index.js";
-import { describeEntries } from "../../src/raft/index.js";
+import { describeEntries } from "../raft/support/describe.js";
 
 /** One state of the appending state machine that the files use. */
 export interface HistoryItem {

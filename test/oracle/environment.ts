@@ -3,11 +3,6 @@ import { Core } from "../../src/raft/core.js";
 import { applied, confirmBatch, drain, hasEffects, persisted } from "../../src/raft/drain.js";
 import {
   type ConfState,
-  describeEntries,
-  describeHardState,
-  describeMessage,
-  describeRole,
-  describeSnapshot,
   type Effects,
   type Entry,
   EntryKind,
@@ -15,6 +10,13 @@ import {
   type Message,
   type RaftOptions,
 } from "../../src/raft/index.js";
+import {
+  describeEntries,
+  describeHardState,
+  describeMessage,
+  describeRole,
+  describeSnapshot,
+} from "../raft/support/describe.js";
 import { checkInvariants } from "../../src/raft/invariants.js";
 import { Member } from "../../src/raft/member.js";
 import type { OutstandingBatch } from "../../src/raft/state.js";

@@ -1,18 +1,18 @@
-import { encodeConfChange, parseChanges } from "../../src/raft/conf/codec.js";
+import { encodeConfChange } from "../../src/raft/conf/codec.js";
+import { parseChanges } from "../raft/support/describe.js";
 import { isVoter } from "../../src/raft/conf/config.js";
 import {
   type ConfChange,
   ConfTransition,
-  describeRole,
-  EMPTY_CONF_STATE,
   Entry,
   EntryKind,
   Message,
-  MESSAGE_NAMES,
   MessageKind,
   NO_LIMIT,
   type RaftOptions,
 } from "../../src/raft/index.js";
+import { EMPTY_CONF_STATE } from "../raft/support/members.js";
+import { describeRole, MESSAGE_NAMES } from "../raft/support/describe.js";
 import { forgetLeader } from "../../src/raft/member.js";
 import { step } from "../../src/raft/step.js";
 import { type Argument, parseDirective, type TestCase } from "./datadriven.js";

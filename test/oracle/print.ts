@@ -1,12 +1,7 @@
 import type { OutstandingBatch } from "../../src/raft/state.js";
-import { describeMessageEntries, describeProgress } from "../../src/raft/describe.js";
-import {
-  describeSnapshot,
-  type Entry,
-  type HardState,
-  type RaftId,
-  type SnapshotMeta,
-} from "../../src/raft/index.js";
+import { describeMessageEntries, describeProgress } from "../raft/support/describe.js";
+import { type Entry, type HardState, type RaftId, type SnapshotMeta } from "../../src/raft/index.js";
+import { describeSnapshot } from "../raft/support/describe.js";
 import { type Progress, ProgressState } from "../../src/raft/progress/progress.js";
 import type { Tracker } from "../../src/raft/progress/tracker.js";
 

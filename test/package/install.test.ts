@@ -83,10 +83,7 @@ describe("an installation in an empty project", function () {
   async function typeCheck(project: string, options: Record<string, unknown> = STRICT): Promise<void> {
     writeFileSync(join(project, "first.ts"), firstProgram());
     writeFileSync(join(project, "wrong.ts"), WRONG);
-    writeFileSync(
-      join(project, "all.ts"),
-      'export * as raft from "holdfast/raft";\nexport * from "holdfast";\n',
-    );
+    writeFileSync(join(project, "all.ts"), 'export * from "holdfast";\n');
     writeFileSync(join(project, "tsconfig.json"), JSON.stringify({ compilerOptions: options }));
     await succeed(project, process.execPath, join(root, "node_modules/typescript/bin/tsc"), "-p", ".");
   }

@@ -7,15 +7,14 @@ import {
   ConfChangeKind,
   ConfTransition,
   decodeConfChange,
-  describeChanges,
   encodeConfChange,
   Entry,
   EntryKind,
   InvariantError,
   LEAVE_JOINT,
   NO_LIMIT,
-  parseChanges,
 } from "../../src/raft/index.js";
+import { describeChanges, parseChanges } from "./support/describe.js";
 import { Tracker } from "../../src/raft/progress/tracker.js";
 import { check } from "./support/property.js";
 

@@ -3,12 +3,12 @@ import {
   type DurableState,
   Entry,
   EntryKind,
-  foundingState,
   InvariantError,
   Message,
   MessageKind,
   type SnapshotMeta,
 } from "../../src/raft/index.js";
+import { foundingState } from "./support/members.js";
 import { bytes, Cluster, TestNode, testOptions, voters } from "./support/cluster.js";
 
 function entry(term: number, index: number): Entry {

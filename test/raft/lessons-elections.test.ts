@@ -3,11 +3,11 @@ import {
   type DurableState,
   Entry,
   EntryKind,
-  foundingState,
   InvariantError,
   Message,
   MessageKind,
 } from "../../src/raft/index.js";
+import { foundingState } from "./support/members.js";
 import { bytes, Cluster, TestNode, testOptions, voters } from "./support/cluster.js";
 
 /** A member of a group of three whose log after the bootstrap state has these terms. */

@@ -2,12 +2,12 @@ import assert from "node:assert/strict";
 import {
   type ConfChange,
   ConfTransition,
-  EMPTY_CONF_STATE,
   InvariantError,
   Message,
   MessageKind,
-  parseChanges,
 } from "../../src/raft/index.js";
+import { EMPTY_CONF_STATE } from "./support/members.js";
+import { parseChanges } from "./support/describe.js";
 import { bytes, Cluster } from "./support/cluster.js";
 
 function change(text: string, transition: ConfTransition = ConfTransition.Auto): ConfChange {

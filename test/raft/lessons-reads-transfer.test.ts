@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
-import { type Message, MessageKind, parseChanges, type RaftOptions } from "../../src/raft/index.js";
+import { type Message, MessageKind, type RaftOptions } from "../../src/raft/index.js";
+import { parseChanges } from "./support/describe.js";
 import { bytes, Cluster } from "./support/cluster.js";
 
 /** With leases, members reject votes for one election timeout after they start. */

@@ -1,13 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import {
-  Entry,
-  EntryKind,
-  foundingState,
-  type Message,
-  MessageKind,
-  NO_LIMIT,
-} from "../../src/raft/index.js";
+import { Entry, EntryKind, type Message, MessageKind, NO_LIMIT } from "../../src/raft/index.js";
+import { foundingState } from "./support/members.js";
 import { Inflights } from "../../src/raft/progress/inflights.js";
 import { Progress, ProgressState } from "../../src/raft/progress/progress.js";
 import { bytes, Cluster, TestNode, testOptions, voters } from "./support/cluster.js";

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
-import { ConfTransition, type Message, MessageKind, parseChanges } from "../../src/raft/index.js";
+import { ConfTransition, type Message, MessageKind } from "../../src/raft/index.js";
+import { parseChanges } from "./support/describe.js";
 import { bytes, Cluster, type TestNode, voters } from "./support/cluster.js";
 
 /** Member 1 leads, everything before is committed, applied and durable everywhere. */

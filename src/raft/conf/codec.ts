@@ -63,31 +63,3 @@ export function decodeConfChange(entry: Entry): ConfChange {
   }
   return { transition, changes, context: bytes.subarray(end) };
 }
-
-const LETTERS = {
-  v: ConfChangeKind.AddVoter,
-  l: ConfChangeKind.AddLearner,
-  r: ConfChangeKind.RemoveNode,
-  u: ConfChangeKind.UpdateNode,
-};
-const LETTER_OF = ["v", "r", "u", "l"];
-
-/** `v1 l2 r3 u4`: add voter 1, add learner 2, remove 3, update 4. */
-export function describeChanges(changes: ConfChange["changes"]): string {
-  return changes.map(({ kind, id }) => `${LETTER_OF[kind]}${id}`).join(" ");
-}
-
-/** The inverse of `describeChanges`. Throws RangeError for anything else. */
-export function parseChanges(text: string): ConfChange["changes"] {
-  const words = text
-    .trim()
-    .split(/\s+/)
-    .filter((word) => word !== "");
-  return words.map((word) => {
-    const kind = LETTERS[word[0] as keyof typeof LETTERS];
-    const id = Number(word.slice(1));
-    if (kind === undefined || word.length < 2 || !Number.isSafeInteger(id))
-      throw new RangeError(`unknown input: ${word}`);
-    return { kind, id };
-  });
-}

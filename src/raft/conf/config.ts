@@ -20,15 +20,6 @@ export const EMPTY_CONFIG: Config = Object.freeze({
   autoLeave: false,
 });
 
-/** The empty configuration as it is stored: a member that waits to be added to a group. */
-export const EMPTY_CONF_STATE: ConfState = Object.freeze({
-  voters: [],
-  votersOutgoing: [],
-  learners: [],
-  learnersNext: [],
-  autoLeave: false,
-});
-
 /** True between entering a joint configuration and leaving it: two majorities count. */
 export function isJoint(config: Config): boolean {
   return config.outgoing.length > 0;

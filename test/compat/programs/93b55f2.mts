@@ -1,7 +1,6 @@
 /** What programs of that release did with their own types: each line compiled and ran then. */
 import assert from "node:assert/strict";
 import { type Handle, type LockGrant, processRuntime } from "holdfast/client";
-import type { RaftMember } from "holdfast/raft";
 import { MemoryShare, MemoryVfs, type VfsCase, vfsConformance } from "holdfast/testing";
 
 const range = { offset: 0, length: 1 };
@@ -15,11 +14,6 @@ export async function tokens(handle: Handle, wanted: boolean): Promise<unknown[]
 const grant: Awaited<ReturnType<Handle["lock"]>> = { token: 7 };
 const stub: Pick<Handle, "lock"> = { lock: async () => grant };
 assert.equal((await stub.lock(range)).token, 7);
-
-export function lead(member: RaftMember): void {
-  member.holdBack(false);
-  member.sendSnapshot(2);
-}
 
 export const runtime: ReturnType<typeof processRuntime> = {
   ...processRuntime(),

@@ -4,9 +4,6 @@ import {
   decodeConfChange,
   type DurableState,
   type Effects,
-  EMPTY_CONF_STATE,
-  foundingState,
-  joiningState,
   type Entry,
   EntryKind,
   type HardState,
@@ -17,6 +14,7 @@ import {
   restoreRaft,
   type SnapshotMeta,
 } from "../../../src/raft/index.js";
+import { EMPTY_CONF_STATE, foundingState, joiningState } from "./members.js";
 import type { Member } from "../../../src/raft/member.js";
 
 /** Settings without limits, ten ticks to an election, always the shortest random timeout. */

@@ -1,11 +1,11 @@
 import {
-  EMPTY_CONF_STATE,
   type ConfState,
   type Effects,
   type Message,
   MessageKind,
   type RaftOptions,
 } from "../../../src/raft/index.js";
+import { EMPTY_CONF_STATE } from "../../raft/support/members.js";
 import { CALM, SimNetwork } from "../../../src/testing/sim/network.js";
 import { SimClock, Simulation } from "../../../src/testing/sim/index.js";
 import { converge, latestLeader } from "./convergence.js";

@@ -1,4 +1,5 @@
-import { type ConfState, EMPTY_CONF_STATE, type Entry, EntryKind } from "../../../src/raft/index.js";
+import { type ConfState, type Entry, EntryKind } from "../../../src/raft/index.js";
+import { EMPTY_CONF_STATE } from "../../raft/support/members.js";
 
 /** Number of registers that clients write to. */
 export const REGISTERS = 5;

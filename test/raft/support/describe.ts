@@ -1,18 +1,20 @@
-import { describeChanges, decodeConfChange } from "./conf/codec.js";
-import type { RaftStatus } from "./api.js";
-import type { PersistBatch, Role } from "./effects.js";
-import { type Message, MessageKind } from "./message.js";
+import { decodeConfChange } from "../../../src/raft/conf/codec.js";
+import type { RaftStatus } from "../../../src/raft/api.js";
+import type { PersistBatch, Role } from "../../../src/raft/effects.js";
+import { type Message, MessageKind } from "../../../src/raft/message.js";
 import {
+  type ConfChange,
+  ConfChangeKind,
   type ConfState,
   type Entry,
   EntryKind,
   type HardState,
   type RaftId,
   type SnapshotMeta,
-} from "./types.js";
+} from "../../../src/raft/types.js";
 
 /**
- * Printers for logs and golden tests, deterministic, in the notation that etcd's raft uses: those who read its logs can
+ * Printers for golden tests, deterministic, in the notation that etcd's raft uses: those who read its logs can
  * read ours, and its test files can be compared to the letter.
  */
 export const MESSAGE_NAMES: Record<MessageKind, string> = {
@@ -166,4 +168,32 @@ export function describeProgress(
   if (progress.inflightMessages > 0)
     text += ` inflight=${progress.inflightMessages}${progress.full ? "[full]" : ""}`;
   return text;
+}
+
+const LETTERS = {
+  v: ConfChangeKind.AddVoter,
+  l: ConfChangeKind.AddLearner,
+  r: ConfChangeKind.RemoveNode,
+  u: ConfChangeKind.UpdateNode,
+};
+const LETTER_OF = ["v", "r", "u", "l"];
+
+/** `v1 l2 r3 u4`: add voter 1, add learner 2, remove 3, update 4. */
+export function describeChanges(changes: ConfChange["changes"]): string {
+  return changes.map(({ kind, id }) => `${LETTER_OF[kind]}${id}`).join(" ");
+}
+
+/** The inverse of `describeChanges`. Throws RangeError for anything else. */
+export function parseChanges(text: string): ConfChange["changes"] {
+  const words = text
+    .trim()
+    .split(/\s+/)
+    .filter((word) => word !== "");
+  return words.map((word) => {
+    const kind = LETTERS[word[0] as keyof typeof LETTERS];
+    const id = Number(word.slice(1));
+    if (kind === undefined || word.length < 2 || !Number.isSafeInteger(id))
+      throw new RangeError(`unknown input: ${word}`);
+    return { kind, id };
+  });
 }
