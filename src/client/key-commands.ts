@@ -1,6 +1,6 @@
 import type { Runtime } from "../runtime/api.js";
 import { sleep } from "../runtime/wait.js";
-import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import { ErrorCode, hasTrait, HoldfastError } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
 import { sameBytes } from "../wire/same-bytes.js";
@@ -43,22 +43,6 @@ const FINISH_AGAIN_MS = 500;
 const NO_STATE = new Uint8Array(0);
 
 type Settle = (error: HoldfastError) => Promise<v1.ICommandResult | null>;
-
-/** The key or the lease is gone, which says nothing about a copy of the command that came before that. */
-const FENCED: ReadonlySet<ErrorCode> = new Set([
-  ErrorCode.LEASE_LOST,
-  ErrorCode.NOT_OWNER,
-  ErrorCode.STALE_EPOCH,
-  ErrorCode.UNKNOWN_KEY,
-  ErrorCode.UNKNOWN_NODE,
-]);
-
-/** A node rejects these before the log, which alone knows of earlier copies. */
-const BEFORE_THE_LOG: ReadonlySet<ErrorCode> = new Set([
-  ErrorCode.DISK_FULL,
-  ErrorCode.PERMISSION_DENIED,
-  ErrorCode.UNAUTHENTICATED,
-]);
 
 /**
  * A file server's commands on resume keys. Each has a sequence number that its retries keep, and a key has one command in
@@ -263,10 +247,10 @@ export class KeyCommands {
       const error = HoldfastError.fromDetail(detail);
       if (error.code === ErrorCode.LEASE_LOST) this.sender.onLeaseLost(error);
       if (!uncertain) throw error;
-      if (!BEFORE_THE_LOG.has(error.code)) {
+      if (!hasTrait(error.code, "unlogged")) {
         const first = await settle?.(error);
         if (first) return first;
-        if (!FENCED.has(error.code)) throw error;
+        if (!isFenced(error)) throw error;
       }
       const text = `${error.message}; an earlier copy of the call may have taken effect`;
       throw new HoldfastError(ErrorCode.OUTCOME_UNKNOWN, text, { ...error.extras, cause: error });
@@ -276,7 +260,7 @@ export class KeyCommands {
 
 /** The server has lost the key, or its lease. */
 export function isFenced(error: unknown): boolean {
-  return error instanceof HoldfastError && FENCED.has(error.code);
+  return error instanceof HoldfastError && hasTrait(error.code, "fenced");
 }
 
 export function hasCode(error: unknown, code: ErrorCode): boolean {

@@ -3,7 +3,7 @@ import type { Duplex } from "node:stream";
 import type { Runtime, Timer } from "../runtime/api.js";
 import { BoundedMap } from "../runtime/bounded-map.js";
 import { within } from "../runtime/wait.js";
-import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import { classOf, ErrorCode, HoldfastError } from "../wire/errors.js";
 import { hasCode } from "./key-commands.js";
 import { Exchange } from "./key-exchange.js";
 import { KeyForwarder } from "./key-forward.js";
@@ -138,10 +138,11 @@ export class KeyRouter {
   #reject(exchange: Exchange, route: Route, error: unknown): void {
     const { code } = HoldfastError.from(error);
     if (code === ErrorCode.INVALID_ARGUMENT) return exchange.fail(400, "the request's key is not valid");
-    if (PASSING.has(code) && exchange.forwarder !== null)
-      return exchange.sendBack("the key is not this server's");
+    // The key moves, or the server or the cluster is in trouble which it reports by itself.
+    const mayPass = classOf(code) !== "final";
+    if (mayPass && exchange.forwarder !== null) return exchange.sendBack("the key is not this server's");
     exchange.fail(503, "the request's key has no owner that can be reached");
-    if (!PASSING.has(code)) route.onError(error, exchange.request);
+    if (!mayPass) route.onError(error, exchange.request);
   }
 
   /** The key is held until the handler has ended and its response is over, since many handlers return before they respond. */
@@ -179,17 +180,6 @@ export class KeyRouter {
     else void Promise.resolve(result).then(ended, failed);
   }
 }
-
-/** The errors of a key that moves, or of a server or cluster that is in trouble which it reports by itself. */
-const PASSING: ReadonlySet<ErrorCode> = new Set([
-  ErrorCode.CANCELLED,
-  ErrorCode.DEADLINE_EXCEEDED,
-  ErrorCode.LEASE_LOST,
-  ErrorCode.NO_QUORUM,
-  ErrorCode.NOT_OWNER,
-  ErrorCode.OUTCOME_UNKNOWN,
-  ErrorCode.STOPPING,
-]);
 
 /** A handler's mistakes, which a repeat would meet again. */
 const LASTING: ReadonlySet<ErrorCode> = new Set([

@@ -1,6 +1,5 @@
 import { sleep, within } from "../runtime/wait.js";
-import { ErrorCode, HoldfastError } from "../wire/errors.js";
-import { isUnavailable } from "../wire/grpc-errors.js";
+import { classOf, ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import type { SessionEngine } from "./engine.js";
 import { FileLink } from "./link.js";
@@ -153,11 +152,5 @@ export class LockLink {
 }
 
 function mayPass(code: ErrorCode): boolean {
-  return isUnavailable(code) || PASSING.has(code);
+  return classOf(code) !== "final";
 }
-
-const PASSING: ReadonlySet<ErrorCode> = new Set([
-  ErrorCode.OVERLOADED,
-  ErrorCode.DEADLINE_EXCEEDED,
-  ErrorCode.CANCELLED,
-]);

@@ -1,5 +1,5 @@
 import type { Random } from "../runtime/api.js";
-import { classOf, ErrorCode, traitOf } from "../wire/errors.js";
+import { classOf, ErrorCode, hasTrait } from "../wire/errors.js";
 
 /**
  * What the library does about an error answer by itself (semantics.md G).
@@ -43,7 +43,7 @@ export function sessionIsGone(code: ErrorCode): boolean {
 
 /** Trying this step at another node or later cannot help: the caller has to change something. */
 export function isFatal(code: ErrorCode): boolean {
-  return traitOf(code) === "everywhere";
+  return hasTrait(code, "everywhere");
 }
 
 /**

@@ -105,44 +105,47 @@ export type ErrorClass = "final" | "retry" | "unknown";
  * - everywhere: each node would give this error, so the caller has to change something.
  * - midway: it can interrupt an operation on the storage, whose progress then has to be determined.
  * - uncommitted: a command that gets it may not be in the log, and may be proposed again.
+ * - fenced: the sender has lost its lease or what it owned, which says nothing of a copy that came before.
+ * - unlogged: a node gives it before the log, which alone knows of earlier copies.
  */
-type ErrorTrait = "everywhere" | "midway" | "uncommitted";
+type ErrorTrait = "everywhere" | "midway" | "uncommitted" | "fenced" | "unlogged";
 
 /** A code that only a later release knows is final. */
 export const classOf = (code: ErrorCode): ErrorClass => rowOf(code)?.[0] ?? "final";
-export const traitOf = (code: ErrorCode): ErrorTrait | undefined => rowOf(code)?.[1];
+export const hasTrait = (code: ErrorCode, trait: ErrorTrait): boolean =>
+  rowOf(code)?.includes(trait) ?? false;
 const rowOf = (code: ErrorCode) => CODES[ErrorCode[code] as keyof typeof ErrorCode];
 
-const CODES: Record<keyof typeof ErrorCode, readonly [ErrorClass, ErrorTrait?]> = {
+const CODES: Record<keyof typeof ErrorCode, readonly [ErrorClass, ...ErrorTrait[]]> = {
   ERROR_CODE_UNSPECIFIED: ["final"],
   INVALID_ARGUMENT: ["final", "everywhere"],
   LIMIT_EXCEEDED: ["final", "everywhere"],
   UNSUPPORTED_VERSION: ["final", "everywhere"],
   WRONG_CLUSTER: ["final", "everywhere"],
-  UNAUTHENTICATED: ["final", "everywhere"],
-  PERMISSION_DENIED: ["final", "everywhere"],
+  UNAUTHENTICATED: ["final", "everywhere", "unlogged"],
+  PERMISSION_DENIED: ["final", "everywhere", "unlogged"],
   REQUEST_MISMATCH: ["final"],
   SEQUENCE_MISORDERED: ["retry"],
   PRECONDITION_FAILED: ["final"],
   NO_CHANGE: ["final"],
   NOT_LEADER: ["retry", "uncommitted"],
   NO_QUORUM: ["retry", "uncommitted"],
-  NOT_OWNER: ["unknown", "midway"],
-  STALE_EPOCH: ["retry"],
-  LEASE_LOST: ["unknown", "midway"],
+  NOT_OWNER: ["unknown", "midway", "fenced"],
+  STALE_EPOCH: ["retry", "fenced"],
+  LEASE_LOST: ["unknown", "midway", "fenced"],
   NOT_READY: ["retry"],
   FROZEN: ["retry"],
   OVERLOADED: ["retry", "uncommitted"],
-  DISK_FULL: ["final"],
+  DISK_FULL: ["final", "unlogged"],
   DEADLINE_EXCEEDED: ["retry", "uncommitted"],
   CANCELLED: ["retry"],
   OUTCOME_UNKNOWN: ["unknown", "uncommitted"],
   STOPPING: ["retry", "uncommitted"],
-  UNKNOWN_NODE: ["final"],
+  UNKNOWN_NODE: ["final", "fenced"],
   UNKNOWN_SESSION: ["retry"],
   UNKNOWN_SHARE: ["final", "midway"],
   UNKNOWN_HANDLE: ["final"],
-  UNKNOWN_KEY: ["final"],
+  UNKNOWN_KEY: ["final", "fenced"],
   UNKNOWN_OPERATION: ["final"],
   UNKNOWN_MEMBER: ["final"],
   COMPACTED: ["final"],
