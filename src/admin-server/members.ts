@@ -153,6 +153,7 @@ export async function changeMembers(
   const action = request.action ?? "";
   if (action === UPDATE) return moveMember(replica, request.member ?? {});
   if (action === REPLACE) {
+    await replica.readBarrier();
     await replaceMember(replica, request.member?.name ?? "", used);
     return listMembers(replica);
   }

@@ -131,6 +131,8 @@ export interface LockService {
   connect(caller: LockCaller, notify: (notice: v1.ILockNotice) => void): LockChannel;
   /** True below cluster version 14, and for a holder of the Locks service from that time: its lock is a file's. */
   usesLockFile(principal: string, holder: v1.ILockHolder): boolean;
+  /** Resolves when this node has applied all that is committed. */
+  readBarrier(): Promise<unknown>;
 }
 
 /** The ids of a holder. Only its principal can make them, so no other can renew or release its lock. */

@@ -34,6 +34,16 @@ describe("the Locks service", () => {
   );
 
   it(
+    "does not take a new member's empty state for an old cluster",
+    Stage.play(async (stage) => {
+      const joining = stage.world.addNode(true);
+      joining.start();
+      await stage.until("it runs", () => joining.fileNode !== null);
+      assert.equal(await codeOf(stage.call(joining.name, acquire, { ...anna, value: "a" })), "NO_QUORUM");
+    }),
+  );
+
+  it(
     "keeps a renewed lock through a failover, and gives it away soon after the time that it has promised",
     Stage.play(async (stage) => {
       await stage.call("n1", acquire, anna);

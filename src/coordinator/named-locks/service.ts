@@ -83,6 +83,10 @@ export class NamedLockService implements LockService {
     return state.session(holderIds(principal, holder).sessionId) !== undefined;
   }
 
+  readBarrier(): Promise<unknown> {
+    return this.replica.readBarrier();
+  }
+
   /** A watchdog reports that the process with this secret has ended. */
   async processEnded(secret: Uint8Array): Promise<void> {
     const processId = processIdOf(endDigestOf(secret));

@@ -15,6 +15,8 @@ const WAITER_RENEWAL_MS_MAX = 2_000;
 const RENEWALS_PER_TIMEOUT = 3;
 
 export async function acquire(call: HolderCall, request: v1.IAcquireRequest): Promise<v1.IAcquireReply> {
+  // A node that lags behind the log must not reject a value for a version that the cluster has left.
+  if (request.value && usesLockFile(call, request)) await call.node.locks.readBarrier().catch(asUnavailable);
   if (usesLockFile(call, request)) {
     if (request.value) throw HoldfastError.fromDetail(VALUES_NEED_14);
     try {
