@@ -118,6 +118,7 @@ export function processVfs(
     names: async function* (path, options) {
       yield* await through(() => collected(inner.names(path, options)));
     },
+    descriptor: (path) => through(() => inner.descriptor(path)),
     unlisted: (path) => through(() => inner.unlisted(path)),
     statAll: (path, names, options) => through(() => inner.statAll(path, names, options)),
     syncDirectory: (path) => through(() => inner.syncDirectory(path)),

@@ -4,6 +4,7 @@ import { SimClock, SimProcess } from "../../../src/testing/sim/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
 import { DelegatedFile } from "./delegated-file.js";
 import { Counter, Journal, Notice } from "./files.js";
+import { GuardedFile } from "./guarded-file.js";
 import { counted } from "./library.js";
 import { Names } from "./names.js";
 import { NfsFile } from "./nfs-file.js";
@@ -92,6 +93,15 @@ export class Clients {
       ).start();
       const steps = { write: () => file.write(session as Session) };
       return Object.fromEntries(this.files.map(({ name }) => [name, steps]));
+    });
+  }
+
+  /** The first library client changes an ACL in every burst, and the second one reads it. */
+  async addGuardedFile(): Promise<void> {
+    const [writer, reader] = this.sessions.values();
+    await this.add("owner of the guarded file", async () => {
+      const file = await GuardedFile.open(this.world, writer as Session, reader as Session);
+      return Object.fromEntries(this.files.map(({ name }) => [name, { change: () => file.change() }]));
     });
   }
 

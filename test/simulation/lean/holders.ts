@@ -7,6 +7,7 @@ import {
 } from "../../../src/client/index.js";
 import { SimClock, SimProcess, Violation } from "../../../src/testing/sim/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
+import { counted } from "./library.js";
 import { LocksCaller } from "./named-lock-caller.js";
 import { note } from "./node.js";
 import { SECOND_US } from "./outages.js";
@@ -76,7 +77,7 @@ export class Holders {
     const session = await whenSpace(world, () =>
       connectOver(network, process.runtime(), { ...options, witness: false }),
     );
-    return { session, process, place };
+    return { session: counted(session, sim.tally), process, place };
   }
 
   /** Starts the program again at once, so a late report meets its next run. */
@@ -99,7 +100,8 @@ export class Holders {
         value: name,
         watchdog: true,
       };
-      const lock = await whenSpace(world, () => program.session.lock("leader", options)).catch(unlessLate);
+      const method = prng.chance(0.2) ? "tryLock" : "lock";
+      const lock = await whenSpace(world, () => program.session[method]("leader", options)).catch(unlessLate);
       if (lock !== null) await this.hold(name, lock, program);
       if (program.process.alive) await world.pause(prng.exponential(SECOND_US / 2));
     }

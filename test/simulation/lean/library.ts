@@ -7,17 +7,13 @@ const READS = [
   ...["constructor", "on", "stat", "list", "read", "readFile", "readFiles", "resolve", "observe"],
   ...["securityDescriptor", "lookUpAccounts"],
 ];
-/** The world's share has no ACLs, and holders.ts checks its own calls on named locks. */
-const UNCOUNTED = ["Handle.setSecurityDescriptor", "Session.lock", "Session.tryLock"];
 
 type Methods = Record<string, (...parameters: unknown[]) => unknown>;
 
 /** A method that the library gains is among them, until a list above names it. */
-function changingMethods({ name, prototype }: typeof Session | typeof Handle): string[] {
+function changingMethods({ prototype }: typeof Session | typeof Handle): string[] {
   return Object.entries(Object.getOwnPropertyDescriptors(prototype))
-    .filter(
-      ([method, { value }]) => value && !READS.includes(method) && !UNCOUNTED.includes(`${name}.${method}`),
-    )
+    .filter(([method, { value }]) => value && !READS.includes(method))
     .map(([method]) => method);
 }
 

@@ -47,7 +47,10 @@ export class LeanNode extends ClusterNode {
   fileNode: FileNodeImpl | null = null;
   private remounts: Remounts | null = null;
   protected override readonly coordinatorConfig = coordinatorTimes(OPTIONS, true);
-  protected override readonly fileNodeOptions = { exposures: EXPOSURES };
+  protected override readonly fileNodeOptions = {
+    exposures: EXPOSURES,
+    aclMode: () => ((this.parts as LeanWorld).settings.hasAcls ? ("on" as const) : ("off" as const)),
+  };
   protected override readonly log = traceLog(this.parts as LeanWorld, this.name);
   /** Null while the process starts or stops. */
   private shutDown: (() => Promise<void>) | null = null;

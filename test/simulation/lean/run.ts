@@ -79,6 +79,8 @@ class LeanRun {
     await this.finish("start", "the clients of the names still connect", clients.addNameClients());
     if (world.sim.seeds.stream("delegations").chance(0.3))
       await this.finish("start", "the holder of a delegation still connects", clients.addDelegation());
+    if (world.settings.hasAcls)
+      await this.finish("start", "the guarded file is not open yet", clients.addGuardedFile());
     const ofKeys = world.sim.seeds.stream("keys");
     this.keys = ofKeys.chance(0.5) ? new KeyService(world, ofKeys) : null;
     this.keys?.start();

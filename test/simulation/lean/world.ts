@@ -47,6 +47,7 @@ export class LeanWorld implements ClusterParts {
       scaleOut: prng.chance(0.5),
       compactsOften: prng.chance(0.25),
       shareMeanUs: prng.pick([100, 1_000, 4_000]),
+      hasAcls: seeds.stream("ACLs").chance(0.2),
     };
     this.settings = settings;
     this.cutsOneConnection = settings.cutsOneConnection;
