@@ -9,7 +9,6 @@ import { subjectOf } from "../access/subject.js";
 import { PRIVATE_KEYS, type View } from "../access/views.js";
 import { type Transfers, viewOf } from "../coordinator/index.js";
 import type { RejectedOpen } from "../filenode/files/rejected-opens.js";
-import { supports } from "../state/index.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { toServiceError } from "../wire/grpc-errors.js";
 import type { v1 } from "../wire/index.js";
@@ -45,6 +44,7 @@ export interface AdminParts extends SnapshotParts, EventParts {
 export function adminHandlers(parts: AdminParts): UntypedServiceImplementation {
   const { replica, transfers } = parts;
   const deadline = () => parts.clock.monotonicMs() + parts.timeoutMs;
+  const latest = () => replica.readBarrier(deadline()).then(() => replica.state);
   const viewFor = (call: object) => viewOf(subjectOf(call), replica);
   /** A read: linearizable unless the caller accepts stale state. */
   const read =
@@ -92,8 +92,12 @@ export function adminHandlers(parts: AdminParts): UntypedServiceImplementation {
       await replica.readBarrier(deadline());
       return removeServer(() => replica.state, request, command);
     }),
-    RemoveKeys: unary((removeKeys: v1.IRemoveKeys) => changeKeys(replica.state, { removeKeys }, command)),
-    DropIntents: unary((dropIntents: v1.IDropIntents) => changeKeys(replica.state, { dropIntents }, command)),
+    RemoveKeys: unary(async (removeKeys: v1.IRemoveKeys) =>
+      changeKeys(await latest(), { removeKeys }, command),
+    ),
+    DropIntents: unary(async (dropIntents: v1.IDropIntents) =>
+      changeKeys(await latest(), { dropIntents }, command),
+    ),
     ListFailovers: unary(
       read((request, view) => ({
         failovers: listFailovers(replica.state, request).failovers?.map(view.failover) ?? [],
@@ -113,17 +117,7 @@ export function adminHandlers(parts: AdminParts): UntypedServiceImplementation {
       return { enabled: lines !== undefined, lines: lines ?? [] };
     }),
     ScheduleNode: unary((request: v1.IScheduleNode) => command({ scheduleNode: request })),
-    PauseTakeovers: unary((request: v1.IPauseTakeovers) => {
-      if (!supports(replica.state.cluster(), "pausedTakeovers"))
-        throw new HoldfastError(
-          ErrorCode.NOT_SUPPORTED,
-          "a member runs a version that does not support pause",
-          {
-            next: "holdfast status -o wide shows which; upgrade it",
-          },
-        );
-      return command({ pauseTakeovers: request });
-    }),
+    PauseTakeovers: unary((request: v1.IPauseTakeovers) => command({ pauseTakeovers: request })),
     PlanTransfer: unary(async (request: v1.ITransferRequest, call) => {
       requireShareAccess(call, request.share);
       const [plan, view] = [await transfers.plan(request), viewFor(call)];
@@ -138,8 +132,8 @@ export function adminHandlers(parts: AdminParts): UntypedServiceImplementation {
       await replica.readBarrier(deadline());
       return getLock(replica.state, request, viewFor(call));
     }),
-    RecallLock: unary((recallLock: v1.IRecallLock) => {
-      requireLocksByName(replica.state);
+    RecallLock: unary(async (recallLock: v1.IRecallLock) => {
+      requireLocksByName(await latest());
       return command({ recallLock });
     }),
     CancelOperation: unary((request: v1.IOperationRequest) => transfers.cancel(request)),

@@ -139,17 +139,15 @@ export class UsersAdmin {
 
   private checkStorable(users: readonly User[]): void {
     const cluster = this.parts.replica.state.cluster();
-    const tooOld = (what: string) =>
-      new HoldfastError(ErrorCode.NOT_SUPPORTED, `a member runs a version that cannot store ${what}`, {
-        next: "holdfast status -o wide shows which; upgrade it",
-      });
-    for (const { name, principal, sid, ids, groups = [] } of users) {
+    for (const { name, principal, ids, groups = [] } of users) {
       if (principal === NFS_SYS)
         throw invalid(`the principal ${NFS_SYS} is reserved for NFS clients`, "choose another");
-      if ((sid !== undefined || groups.length > 0) && !supports(cluster, "userSids"))
-        throw tooOld(`the groups or SID of ${name}`);
       if ((ids !== undefined || groups.some(({ gid }) => gid !== undefined)) && !supports(cluster, "userIds"))
-        throw tooOld(`the uid or gids of ${name}`);
+        throw new HoldfastError(
+          ErrorCode.NOT_SUPPORTED,
+          `a member runs a version that cannot store the uid or gids of ${name}`,
+          { next: "holdfast status -o wide shows which; upgrade it" },
+        );
     }
   }
 
@@ -163,15 +161,12 @@ export class UsersAdmin {
     );
   }
 
-  /** Answers the deadline of the call. Members of an older version must not meet the command in their log. */
+  /** Waits until this node has applied all that is committed, and returns the deadline of the call. */
   private async upToDate(): Promise<number> {
     const { replica } = this.parts;
     const deadlineMs = this.deadlineMs();
     await replica.readBarrier(deadlineMs);
-    if (supports(replica.state.cluster(), "users")) return deadlineMs;
-    throw new HoldfastError(ErrorCode.NOT_SUPPORTED, "a member runs a version that keeps no users", {
-      next: "holdfast status -o wide shows which; upgrade it, or use a users file: --users FILE",
-    });
+    return deadlineMs;
   }
 
   private deadlineMs(): number {

@@ -1,6 +1,6 @@
 import type { Replica } from "../replica/index.js";
 import type { Runtime } from "../runtime/api.js";
-import { type StateView, supports } from "../state/index.js";
+import { type StateView } from "../state/index.js";
 import { v1 } from "../wire/index.js";
 import type { CoordinatorConfig } from "./config.js";
 import { ownsNothing } from "./departures.js";
@@ -259,8 +259,7 @@ export class Fencing {
     const { replica } = this.host;
     const record = replica.state.node(node);
     // A foreign file server cannot confirm that it has stopped: a fence that fails would keep it out for good.
-    if (record?.fencing || record?.foreign || !supports(replica.state.cluster(), "recordedFences"))
-      return true;
+    if (record?.fencing || record?.foreign) return true;
     return !(await replica.propose({ nodeDown: { node, incarnation, nodeRevision, beginFence: true } }))
       .error;
   }

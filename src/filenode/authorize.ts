@@ -63,8 +63,7 @@ export function aclsOn(
     throw new HoldfastError(ErrorCode.NOT_SUPPORTED, `share ${share} has no ACLs`, {
       next: "an operator can give it the setting acls: see docs/operating/permissions.md",
     });
-  if (core.has("acls")) return new AclPermissions(core.identityOf(caller.session), vfs);
-  throw notUpgraded(share, "ACLs");
+  return new AclPermissions(core.identityOf(caller.session), vfs);
 }
 
 export function aclsIn(permissions: Permissions | null): AclPermissions | null {

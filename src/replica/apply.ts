@@ -1,5 +1,5 @@
 import { decodeConfChange, type Entry, EntryKind, type Index, type RaftMember } from "../raft/index.js";
-import type { Applied, StateMachine } from "../state/index.js";
+import { type Applied, clusterVersionOf, OLDEST_LEVEL, type StateMachine } from "../state/index.js";
 import { type Command, decodeCommand, wholeCommand } from "../wire/decoded.js";
 import { ErrorCode, errorDetail, HoldfastError } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
@@ -56,6 +56,9 @@ function apply(member: Member, entry: Entry): void {
   changeApplied(member, entry.index, entry.kind !== EntryKind.Normal);
   const { role } = member;
   if (!role.isLeader || role.ready || entry.term !== role.term) return;
+  // Until then the log takes no command and no change of members. So the code that makes commands need not know the older
+  // versions, and the cluster's first record cannot bring back a member that was removed.
+  if (clusterVersionOf(member.machine.cluster()) < OLDEST_LEVEL) return;
   member.role = { ...role, ready: true };
   member.time.startLeading(clock.monotonicMs());
   member.onRole.emit(member.role);

@@ -1,8 +1,8 @@
-import { FORMAT_VERSION, clusterVersionOf, supports } from "../state/index.js";
+import { FORMAT_VERSION, clusterVersionOf } from "../state/index.js";
 import type { v1 } from "../wire/index.js";
 import { commonVersion } from "./meetings.js";
 import type { Member } from "./member.js";
-import { propose } from "./proposing.js";
+import { propose, proposeFirst } from "./proposing.js";
 
 /** Commands proposed at once when time has made them due. */
 const DUE_BATCH_MAX = 200;
@@ -12,21 +12,17 @@ const DATE_OFF_MS = 1_000;
 const ADVANCE_TIME_MS = 1_000;
 
 /**
- * What a ready leader does unasked, at each tick: writes the first record of a fresh cluster, raises its version as soon as all
+ * What a leader does unasked, at each tick: writes the first record of a fresh cluster, raises its version as soon as all
  * members can apply a newer one, proposes what time has made due, and keeps cluster time in the log while something waits for
  * it. Every command names the incarnation of what it ends, so one that comes late, from a leader that has been replaced
  * meanwhile, does nothing.
  */
 export function doDuties(member: Member): void {
   const { duties, role } = member;
-  if (duties.underWay || !role.ready || member.stopping || member.dead !== null) return;
+  if (duties.underWay || !role.isLeader || member.stopping || member.dead !== null) return;
+  if (!role.ready) return proposeFirst(member, bootstrap(member) ?? raiseLevel(member));
   const command =
-    bootstrap(member) ??
-    raiseLevel(member) ??
-    endPause(member) ??
-    endWhatIsDue(member) ??
-    setDate(member) ??
-    advanceTime(member);
+    raiseLevel(member) ?? endPause(member) ?? endWhatIsDue(member) ?? setDate(member) ?? advanceTime(member);
   if (command === null) return;
   duties.underWay = true;
   void propose(member, command).then((result) => {
@@ -77,7 +73,6 @@ function endWhatIsDue({ machine, time, clock }: Member): v1.ICommand | null {
 /** Cluster time stood still without a leader, and wall clocks are set: what events say of the date would be wrong. */
 function setDate({ machine, time, clock }: Member): v1.ICommand | null {
   const cluster = machine.cluster();
-  if (!supports(cluster, "eventDates")) return null;
   const wallMs = Math.round(clock.wallMs());
   const toldMs = Number(cluster.zeroWallMs) + time.now(clock.monotonicMs());
   return Math.abs(wallMs - toldMs) < DATE_OFF_MS && !cluster.awaitsDate ? null : { advanceTime: { wallMs } };

@@ -98,7 +98,7 @@ function transferError(target: RaftId, reason: DropReason): v1.IErrorDetail {
 export function changeMembers(member: Member, change: MemberChange): Promise<v1.IErrorDetail | null> {
   const { raft } = member;
   const status = raft.status();
-  const problem = leaderOnly(member) ?? requireBootstrap(member) ?? changeProblem(change, status);
+  const problem = leaderOnly(member) ?? changeProblem(change, status);
   if (problem !== null) return Promise.resolve(problem);
   const vote = takesVote(change, status);
   if (vote && change.member.raftId === status.id) return makeWay(member);
@@ -142,18 +142,6 @@ function leaderOnly({ role, machine }: Member): v1.IErrorDetail | null {
     return errorDetail(ErrorCode.NOT_LEADER, `${leader.node} leads`, { leader });
   }
   return errorDetail(ErrorCode.NO_QUORUM, "no leader is ready", { retryAfterMs: 200 });
-}
-
-/**
- * The first record of the cluster names the members of the configuration file. One that was removed before it is
- * applied would be named again, and leases would wait for a coordinator that is gone.
- */
-function requireBootstrap({ machine }: Member): v1.IErrorDetail | null {
-  if (machine.cluster().clusterId !== "") return null;
-  return errorDetail(ErrorCode.NOT_READY, "the cluster has not been bootstrapped yet", {
-    next: "holdfast members list",
-    retryAfterMs: 100,
-  });
 }
 
 /**

@@ -1,5 +1,5 @@
 import type { RaftId } from "../raft/index.js";
-import { clusterVersionOf } from "../state/index.js";
+import { clusterVersionOf, OLDEST_LEVEL } from "../state/index.js";
 import { BOOTSTRAP_INDEX } from "../storage/index.js";
 import type { Introductions, PeerTarget, PeerWord } from "../transport/api.js";
 import { DISK_REJECTED } from "../transport/handshake.js";
@@ -66,19 +66,19 @@ function stranger({ machine, config, position }: Member, peer: RaftId, word: Pee
 function tooOld({ met, machine, config }: Member, peer: RaftId, word: PeerWord): HoldfastError | null {
   const version = clusterVersionOf(word);
   met.heardLevel.set(peer, version);
-  const present = clusterVersionOf(machine.cluster());
+  const present = Math.max(clusterVersionOf(machine.cluster()), OLDEST_LEVEL);
   if (version >= present) return null;
   const build = word.build ? ` (${word.build.slice(0, 64)})` : "";
   return new HoldfastError(
     ErrorCode.UNSUPPORTED_VERSION,
-    `member ${peer}${build} supports cluster version ${version}, but the cluster is at version ${present}`,
+    `member ${peer}${build} supports cluster version ${version}, but the cluster needs version ${present}`,
     { next: `start member ${peer} with a version of holdfast as new as that of ${config.name}` },
   );
 }
 
 /** The link to a member is up: what was heard last was its own word. */
 export function peerAccepted({ met }: Member, peer: RaftId): void {
-  met.level.set(peer, met.heardLevel.get(peer) ?? 1);
+  met.level.set(peer, met.heardLevel.get(peer) ?? OLDEST_LEVEL);
   met.refusals.accepted(peer);
 }
 
@@ -92,12 +92,12 @@ export function peerRejected(member: Member, peer: RaftId, rejection: HoldfastEr
   if (verdict !== null) member.deps.onExpelled(verdict);
 }
 
-/** The newest version that all members can apply; 1 as long as another of them is not connected. */
+/** The newest version that all members can apply. Of a member that is not connected, only the oldest is certain. */
 export function commonVersion({ met, config, position, connected }: Member): number {
   let common = config.newestLevel;
   for (const peer of membersOf(position.confState))
     if (peer !== config.raftId)
-      common = Math.min(common, connected.has(peer) ? (met.level.get(peer) ?? 1) : 1);
+      common = Math.min(common, (connected.has(peer) && met.level.get(peer)) || OLDEST_LEVEL);
   return common;
 }
 

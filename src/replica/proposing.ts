@@ -42,6 +42,13 @@ export function proposeEncoded(
   member.schedule();
 }
 
+/** Appends a command that has to be applied before the leader is ready, once the leader has applied all of its log. */
+export function proposeFirst(member: Member, command: v1.ICommand | null): void {
+  const { raft, position, raftId, boot, time } = member;
+  if (command === null || position.index < raft.status().lastIndex) return;
+  raft.propose([encodeLogRecord(time.lastStamp, raftId, boot, 0, v1.Command.encode(command).finish())]);
+}
+
 /**
  * Moves on whatever can move now: into the log when this member leads, else to the leader of exactly the present term. All
  * commands of a turn make one append, or one frame.

@@ -1,5 +1,4 @@
 import { type Index, type Message, MessageKind, type RaftId } from "../raft/index.js";
-import { supports } from "../state/index.js";
 import type { v1 } from "../wire/index.js";
 import { stepAside } from "./elections.js";
 import type { Member } from "./member.js";
@@ -17,8 +16,8 @@ const EVERY_MS = 1_000;
  * tells all others the digest of its state at that entry.
  */
 export function compareStates(member: Member, nowMs: number): void {
-  const { comparison, machine } = member;
-  if (nowMs - comparison.lookMs < EVERY_MS || !supports(machine.cluster(), "stateComparison")) return;
+  const { comparison } = member;
+  if (nowMs - comparison.lookMs < EVERY_MS) return;
   comparison.lookMs = nowMs;
   if (comparison.wrong !== "") return askForState(member);
   if (!member.role.isLeader) return;

@@ -200,6 +200,12 @@ export type Feature = keyof typeof FEATURES;
 /** The newest cluster version that this program can apply. */
 export const NEWEST_LEVEL: number = Math.max(...Object.values(FEATURES));
 
+/**
+ * The oldest cluster version at which a cluster serves, that of release 0.1.0. Only the state asks for the features up to it,
+ * because older logs replay.
+ */
+export const OLDEST_LEVEL = 9;
+
 /** A cluster, or a member's program. */
 interface Versioned {
   readonly level?: number | null;

@@ -26,7 +26,7 @@ export const close = (client: TestClient, { handle }: v1.IOpenReply) =>
 export async function delegatedWorld({
   through = (inner: CoordinatorClient) => inner,
   isAvailable = false,
-  level = 6,
+  level = 9,
 } = {}) {
   const entries: v1.LogRecord[] = [];
   const world = new World({ append: (record) => void entries.push(v1.LogRecord.decode(record)) });

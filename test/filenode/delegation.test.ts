@@ -77,14 +77,14 @@ describe("directory delegation: awaited rounds of the log", () => {
   });
 
   it("a close reports the time that was set", async () => {
-    await begin({ level: 8 });
+    await begin();
     const open = await w.alice.openFile("d/old", plain());
     await call(w.alice, { setInfo: { handle: open.handle ?? null, modifiedMs: 1_000 } });
     assert.equal((await close(w.alice, open)).close?.info?.modifiedMs, 1_000);
   });
 
   it("a writer sets its last write time through its descriptor: none, and watchers hear of it", async () => {
-    await begin({ level: 8 });
+    await begin();
     const changes: string[] = [];
     w.n2.node.onChange((change) => changes.push(`${change?.action} ${change?.path}`));
     w.n1.vfs.setAttributes = () => assert.fail("it was set by name");
@@ -131,11 +131,6 @@ describe("directory delegation: awaited rounds of the log", () => {
     assert.equal(await openAndClose("d/a", plain()), 0);
     assert.equal(await openAndClose("d/b", plain({ disposition: D.CREATE })), 1);
     assert.equal(await openAndClose("d/old", plain(leased("p"))), 2);
-  });
-
-  it("below cluster version 6 none is requested", async () => {
-    await begin({ level: 5 });
-    assert.deepEqual([w.delegations(), await openAndClose("d/old", plain())], [[], 1]);
   });
 });
 

@@ -12,9 +12,9 @@ import { guidOf, quiet, TestClient, World } from "./world.js";
 const TIME = { modified: { ms: 1_000, ticks: 7 } };
 
 /** Alice at n1 has created d/f with a persistent handle, and written to it. Bob is at n2. */
-async function written(version?: number) {
+async function written() {
   const world = new World();
-  world.init(version);
+  world.init();
   const log = new SteppedLog();
   const storage: { faults: MemoryFaults } = { faults: () => {} };
   const n1 = await world.start("n1", {
@@ -132,19 +132,6 @@ describe("the last write time, set through a handle that writes", () => {
   });
 
   describe("takes an intent and an outcome", () => {
-    it("below cluster version 8, where the state ignores the field as an older member does", async () => {
-      const w = await written(7);
-      assert.equal(await w.set(TIME), 2);
-      await w.cacheListing();
-      const [session] = w.n1.node.core.sessions.values();
-      const handleId = w.open.handle?.persistent ?? null;
-      await w.n1.node.core.execute({
-        useHandle: { fence: session?.fence() ?? null, handleId, modified: true },
-      });
-      await quiet();
-      assert.equal(w.breaks(), 0);
-    });
-
     it("with attributes or a creation time, and for the access time alone", async () => {
       const w = await written();
       for (const more of [{ attributes: Attribute.HIDDEN }, { created: { ms: 9 } }, { modified: null }])

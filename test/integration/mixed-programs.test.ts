@@ -1,18 +1,17 @@
 import assert from "node:assert/strict";
-import { readFileSync, writeFileSync } from "node:fs";
 import { askEach, askInTurn } from "../../src/admin/ask.js";
 import * as present from "../../src/client/index.js";
 import { NEWEST_LEVEL } from "../../src/state/index.js";
 import { describeInSoak } from "../soak.js";
 import { assertSame, readDirectory, replayed } from "../upgrade/directory.js";
-import { FIRST_RELEASE, moduleOf, programOrSkip } from "../upgrade/release-program.js";
+import { OLDEST_PEER, moduleOf, programOrSkip } from "../upgrade/release-program.js";
 import { type ClientLibrary, Work } from "../upgrade/work.js";
 import { TestCluster, until } from "./cluster.js";
 
 const CALL_MS = 30_000;
 const WITHIN_MS = 60_000;
 
-/** One member of the first program beside two of this one, as in the middle of an upgrade. CI has rolling-upgrade. */
+/** One member of the oldest program beside two of this one, as in the middle of an upgrade. CI has rolling-upgrade. */
 describeInSoak("a cluster of two programs", function () {
   this.timeout(600_000);
   let program: string;
@@ -20,14 +19,10 @@ describeInSoak("a cluster of two programs", function () {
   let works: readonly Work[];
 
   before(async function () {
-    program = programOrSkip(this, FIRST_RELEASE);
+    program = programOrSkip(this, OLDEST_PEER);
     cluster = await TestCluster.create();
-    for (const { name, config } of cluster.nodes) {
-      cluster.programs.set(name, program);
-      // The first program rejects what it does not know.
-      writeFileSync(config, readFileSync(config, "utf8").replace(/^ +adopt: always\n/m, ""));
-    }
-    // Bootstrapped by the first program: a node can go back to it only with a directory that it has made.
+    for (const { name } of cluster.nodes) cluster.programs.set(name, program);
+    // Bootstrapped by the oldest program: a node can go back to it only with a directory that it has made.
     cluster.startAll();
     await cluster.untilReady();
     for (const name of ["n2", "n3"]) {
@@ -49,7 +44,7 @@ describeInSoak("a cluster of two programs", function () {
     (await askEach({ endpoints: addresses(), timeoutMs: CALL_MS }, "GetStatus", {})).map((response) =>
       "value" in response ? response.value : assert.fail(response.error.message),
     );
-  const levels = async () => (await statuses()).map(({ clusterLevel }) => clusterLevel || 1);
+  const levels = async () => (await statuses()).map(({ clusterLevel }) => clusterLevel);
 
   const leads = (name: string) =>
     until(`${name} leads`, WITHIN_MS, async () => {
@@ -76,9 +71,9 @@ describeInSoak("a cluster of two programs", function () {
     await cluster.untilReady([dies]);
   }
 
-  it("serves clients of both, whichever leads and whichever dies, and stays at the first level", async () => {
+  it("serves clients of both, whichever leads and whichever dies, and stays at the oldest level", async () => {
     await Promise.all(works.map((work) => work.begin()));
-    // Each program leads once; n2 goes back to the first one, and n1 gets this one.
+    // Each program leads once; n2 goes back to the oldest one, and n1 gets this one.
     for (const [leader, dies] of [
       ["n1", "n2"],
       ["n3", "n1"],
@@ -87,11 +82,11 @@ describeInSoak("a cluster of two programs", function () {
       await Promise.all(works.map((work) => work.round()));
       await operated(dies);
     }
-    assert.deepEqual(await levels(), [1, 1, 1]);
+    assert.deepEqual(await levels(), [9, 9, 9]);
     const { stderr } = await cluster.cli("status");
     assert.match(
       stderr,
-      /a rolling upgrade is in progress: the cluster version stays at 1 until n2 can run a newer one/,
+      /a rolling upgrade is in progress: the cluster version stays at 9 until n2 can run a newer one/,
     );
   });
 
@@ -121,12 +116,12 @@ describeInSoak("a cluster of two programs", function () {
     await Promise.all(works.map((work) => work.check()));
   });
 
-  it("refuses the first program afterwards, which says so and ends", async () => {
+  it("refuses the oldest program afterwards, which says so and ends", async () => {
     await cluster.kill("n1", "SIGTERM");
     cluster.programs.set("n1", program);
     const { code, stderr } = await cluster.startNode("n1").ended;
     assert.equal(code, 66);
-    const versions = `format version ${NEWEST_LEVEL}; this program knows 1`;
+    const versions = `format version ${NEWEST_LEVEL}; this program knows 9`;
     assert.match(stderr, new RegExp(`${versions}.*start a version of holdfast at least as new`));
   });
 });

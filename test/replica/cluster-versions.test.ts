@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { NODE_EXIT } from "../../src/runtime/exit-codes.js";
 import { commonVersion, introductions, peerAccepted } from "../../src/replica/meetings.js";
 import type { ReplicaNode } from "../../src/replica/replica.js";
-import { createStateMachine, clusterVersionOf, NEWEST_LEVEL } from "../../src/state/index.js";
+import { createStateMachine, clusterVersionOf, NEWEST_LEVEL, OLDEST_LEVEL } from "../../src/state/index.js";
 import { bareMember } from "./bare-member.js";
 import { conf, memberRecord, TestCluster } from "./cluster.js";
 
@@ -52,7 +52,7 @@ describe("the cluster level", () => {
           await cluster.world.settled((leader as ReplicaNode).transferLeadership(id));
         await cluster.ready();
         await cluster.world.pass(LONG_MS);
-        assert.deepEqual(versions(cluster), [1, 1, 1]);
+        assert.deepEqual(versions(cluster), [9, 9, 9]);
       }
       await restart(cluster, older, false);
       await raised(cluster);
@@ -67,11 +67,11 @@ describe("the cluster level", () => {
     await cluster.add(4, conf());
     cluster.crash(2);
     await cluster.world.pass(LONG_MS);
-    assert.deepEqual(versions(cluster), [1, 1, 1]);
+    assert.deepEqual(versions(cluster), [9, 9, 9]);
     cluster.older.delete(2);
     await cluster.start(2);
     await cluster.world.pass(LONG_MS);
-    assert.deepEqual(versions(cluster), [1, 1, 1, 1]);
+    assert.deepEqual(versions(cluster), [9, 9, 9, 9]);
     await restart(cluster, 4, false);
     await raised(cluster);
   });
@@ -92,7 +92,7 @@ describe("the cluster level", () => {
     await cluster.world.pass(LONG_MS);
     assert.match(
       cluster.network.refusals[0] ?? "",
-      new RegExp(`member 2 supports cluster version 1, but the cluster is at version ${NEWEST_LEVEL}`),
+      new RegExp(`member 2 supports cluster version 9, but the cluster needs version ${NEWEST_LEVEL}`),
     );
     assert.deepEqual(
       [1, 2, 3].map((id) => cluster.member(id).fatal),
@@ -101,17 +101,36 @@ describe("the cluster level", () => {
     assert.equal(cluster.replica(3).state.cluster().uid, uid);
   });
 
+  it("is the oldest one before any command is applied, also if a member is lost at the founding", async () => {
+    const cluster = new TestCluster(7, {}, createStateMachine);
+    for (const id of [1, 2, 3]) await cluster.add(id, conf(1, 2, 3), 1);
+    const leading = () => cluster.running.find((replica) => replica.leader().isLeader);
+    await cluster.world.until("one leads", () => leading() !== undefined);
+    const leader = leading() as ReplicaNode;
+    assert.equal(clusterVersionOf(leader.state.cluster()), 1);
+    cluster.crash((leader.raftId % 3) + 1);
+    // The state rejects a pause below version 2.
+    const { error } = await cluster.world.settled(leader.propose({ pauseTakeovers: { forMs: 1_000 } }));
+    assert.deepEqual([error, clusterVersionOf(leader.state.cluster())], [undefined, OLDEST_LEVEL]);
+  });
+
+  it("keeps a program below the oldest version out, even of a cluster that has its version", () => {
+    const words = introductions(bareMember());
+    assert.match(words.hear(2, { level: 8 })?.message ?? "", /version 8, but the cluster needs version 9/);
+    assert.equal(words.hear(2, { level: 9 }), null);
+  });
+
   it("is not raised on the word of a stranger who speaks for a connected member", () => {
-    const member = bareMember({ config: { newestLevel: 2 } });
+    const member = bareMember({ config: { newestLevel: 10 } });
     member.position.confState = conf(1, 2);
     member.connected.add(2);
     const words = introductions(member);
-    words.hear(2, { level: 1 });
+    words.hear(2, { level: 9 });
     peerAccepted(member, 2);
-    words.hear(2, { level: 2 });
-    assert.equal(commonVersion(member), 1);
+    words.hear(2, { level: 10 });
+    assert.equal(commonVersion(member), 9);
     peerAccepted(member, 2);
-    assert.equal(commonVersion(member), 2);
+    assert.equal(commonVersion(member), 10);
   });
 
   it("ends a member that finds it raised beyond what it can apply, and nobody else", async () => {
@@ -120,13 +139,13 @@ describe("the cluster level", () => {
     if (first.raftId === 2) await cluster.world.settled(first.transferLeadership(1));
     await cluster.world.until("another one leads", () => (cluster.leader?.raftId ?? 2) !== 2);
     const leader = cluster.leader as ReplicaNode;
-    const raising = leader.propose({ raiseLevel: { level: 2, clusterUid: "ab".repeat(16) } });
+    const raising = leader.propose({ raiseLevel: { level: 10, clusterUid: "ab".repeat(16) } });
     assert.equal((await cluster.world.settled(raising)).error, undefined);
     await cluster.world.until("the older one ends", () => cluster.member(2).fatal !== null);
     assert.equal(cluster.member(2).exitCode, NODE_EXIT.dataDamaged);
     assert.match(
       cluster.member(2).fatal ?? "",
-      /raises the cluster version to 2, this release supports up to 1/,
+      /raises the cluster version to 10, this release supports up to 9/,
     );
     assert.deepEqual([cluster.member(1).fatal, cluster.member(3).fatal], [null, null]);
   });

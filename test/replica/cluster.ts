@@ -1,7 +1,7 @@
 import type { ConfState } from "../../src/raft/index.js";
 import { createReplica, replicaDefaults, type ReplicaConfig } from "../../src/replica/index.js";
 import type { ReplicaNode } from "../../src/replica/replica.js";
-import { NEWEST_LEVEL, type StateMachine } from "../../src/state/index.js";
+import { NEWEST_LEVEL, OLDEST_LEVEL, type StateMachine } from "../../src/state/index.js";
 import { BOOTSTRAP_INDEX, NodeStorage } from "../../src/storage/index.js";
 import type { v1 } from "../../src/wire/index.js";
 import { keyMachine } from "./key-machine.js";
@@ -99,7 +99,7 @@ export class TestCluster {
       clusterId: "test",
       initialMembers: initialMembers.slice(0, 3),
       shares: [],
-      newestLevel: this.older.has(id) ? 1 : NEWEST_LEVEL,
+      newestLevel: this.older.has(id) ? OLDEST_LEVEL : NEWEST_LEVEL,
     };
   }
 

@@ -202,8 +202,9 @@ export const situations: Record<keyof typeof REGRESSION_BUGS, () => Promise<void
     const house = await House.of(1);
     const { raftId } = await house.cluster.ready();
     await house.fileNode("n1");
+    const lease = { node: "n1", incarnation: 1, leaseEpoch: house.state().node("n1")?.leaseEpoch ?? 0 };
     const isDownAfterRevocationBy = async (member: number) => {
-      house.coordinators.get(raftId)?.detector.revoked(member, { node: "n1", incarnation: 1 });
+      house.coordinators.get(raftId)?.detector.revoked(member, lease);
       await house.cluster.world.pass(LEASE_MS);
       return house.state().node("n1")?.status === v1.NodeStatus.NODE_DOWN;
     };

@@ -4,8 +4,8 @@ import { homedir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-/** The oldest program whose data every later one opens, and beside which every later one runs during an upgrade. */
-export const FIRST_RELEASE = "0628d62";
+/** The oldest program beside which every later one runs during an upgrade. */
+export const OLDEST_PEER = "8172e4c2";
 export const LATEST_RELEASE = "07da521e";
 
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
@@ -40,9 +40,6 @@ export function releaseProgram(commit: string, { withTests = false } = {}): stri
     mkdirSync(cache, { recursive: true });
     build(commit, withTests, directory);
   }
-  // The binding of its database ends newer Nodes as soon as it is loaded.
-  if (commit === FIRST_RELEASE && !run(process.execPath, ["-e", 'require("rocksdb")'], directory).ok)
-    throw new NoProgram(`the database of ${commit} cannot be loaded by Node ${process.version}`);
   return directory;
 }
 

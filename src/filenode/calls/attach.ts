@@ -30,7 +30,6 @@ export async function openSession(
 ): Promise<OwnedSession> {
   checkVersion(request.protocolVersion);
   checkTakesSessions(core);
-  if (request.sessionId) needFeature(core, "chosenSessionIds", "session ids of the caller's choice");
   if (peer.oneLock) needFeature(core, "namedLocks", "the Locks service");
   // An operator must follow no link that a user has made.
   const posix = request.posix || peer.identity?.isOperator;
@@ -207,7 +206,6 @@ export async function sessionInfo(
   const identity = core.identityOf(session);
   const shares = listedShares(core, identity, ingress);
   const { cluster } = await core.options.coordinator.query({ stale: true, cluster: {} });
-  const takesPuts = core.has("puts");
   return {
     sessionId: session.id,
     resumeToken: record.resumeToken ?? null,
@@ -216,12 +214,12 @@ export async function sessionInfo(
     nodes,
     timeoutMs: record.timeoutMs ?? 0,
     slots: limits.slotsPerSession,
-    chunkBytesMax: takesPuts ? limits.pieceBytesMax : limits.chunkBytesMax,
+    chunkBytesMax: limits.pieceBytesMax,
     shares,
     readOnlyShares: shares.filter((share) => core.rightOf(identity, share) === "read"),
     connection: record.connection ?? 0,
     channels: session.channels.size,
-    takesPuts,
+    takesPuts: true,
     locksByName: core.has("locksByName"),
     setsReadOnly: core.has("attributesByPath"),
     clusterUid: cluster?.uid ?? "",

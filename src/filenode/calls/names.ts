@@ -10,7 +10,7 @@ import { resolve } from "../resolve.js";
 import { sameEntry } from "../effects/same-entry.js";
 import { baseName, parentOf } from "../../vfs/paths.js";
 import type { OpenHandle } from "../sessions/sessions.js";
-import { type Call, handleOf, needFeature, needPosix, onHandle, type Reply } from "./call.js";
+import { type Call, handleOf, needPosix, onHandle, type Reply } from "./call.js";
 import { type EffectRequest, effectCall, throughHandle } from "./effect.js";
 import { closeLeftHandles, closeOrphans, inWayOfName } from "./orphans.js";
 import { labelsOfNew } from "./posix-change.js";
@@ -333,10 +333,7 @@ export async function makeDirectoryCall(
   request: v1.IMakeDirectoryRequest,
 ): Promise<Reply> {
   const staged = request.staged?.length ? stagedId(request.staged) : null;
-  if (staged !== null) {
-    needFeature(core, "puts", "puts");
-    await core.staging.end(call.session, request.share ?? "", staged);
-  }
+  if (staged !== null) await core.staging.end(call.session, request.share ?? "", staged);
   return byPath(core, call, request, MAKES_DIRECTORY, async ({ vfs, share, path, stat, permissions }) => {
     if (stat !== null && !call.replay)
       throw new HoldfastError(ErrorCode.OBJECT_NAME_COLLISION, `${path}: already exists`);

@@ -90,7 +90,7 @@ export function accessBeyondAcl(
     fields.systemSecurity = true;
   }
   const onlyOptions = asked & access.maximumAllowed && !(mapGeneric(asked) & WRITES_DATA);
-  if (stat?.readOnly && onlyOptions && core.has("acls")) {
+  if (stat?.readOnly && onlyOptions) {
     fields.limitsAccess = true;
     fields.maximalAccess = (command.maximalAccess ?? 0) & ~WRITES_DATA;
   }

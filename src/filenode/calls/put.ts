@@ -101,7 +101,6 @@ function stagedFile(given: v1.IStagedFile): v1.StagedFile {
 
 /** Gives content, staged or inline, its name: one effect, whatever its size. */
 export async function putCall(core: NodeCore, call: Call, request: v1.IPutRequest): Promise<Reply> {
-  needFeature(core, "puts", "puts");
   const { restored } = request;
   if (restored) checkRestoring(core, call, request);
   const resolveNow = async () => {

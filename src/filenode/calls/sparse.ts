@@ -9,7 +9,7 @@ import { limits } from "../../wire/limits.js";
 import type { NodeCore } from "../core.js";
 import { descriptor, pipeOf } from "../files/handles.js";
 import type { OpenHandle } from "../sessions/sessions.js";
-import { type Call, handleOf, needFeature, needPosix, onHandle, position, type Reply } from "./call.js";
+import { type Call, handleOf, needPosix, onHandle, position, type Reply } from "./call.js";
 import { effectCall, throughHandle } from "./effect.js";
 import { asWrite } from "./io.js";
 import { locate } from "../files/locate.js";
@@ -25,7 +25,6 @@ export async function setSparse(
   sparse: boolean,
 ): Promise<Reply> {
   needFile(handle);
-  needFeature(core, "sparseFiles", "sparse files");
   return effectCall(core, call, async () => ({
     kind: v1.EffectKind.EFFECT_SET_ATTRIBUTES,
     ...throughHandle(handle),

@@ -80,10 +80,10 @@ const POLICY: { readonly [O in keyof Operations]: (core: NodeCore, subject: Oper
   open(core, { session, replay, request, file }) {
     // Other clients may look their handles up in the state.
     const isLookedUp = !request.unrecorded && !request.openOwner?.length;
-    if (isLookedUp || !core.has("earlyResponses")) return "await";
+    if (isLookedUp) return "await";
     // A repeat of a local open is known by the handle id that the client has chosen.
     const isFirst = !replay && !!request.handleId?.length;
-    const delegates = core.options.delegateAfter !== undefined && core.has("delegations");
+    const delegates = core.options.delegateAfter !== undefined;
     return isFirst && delegates && mayBeSole(core, session) && isLocalOpen(core, request, file)
       ? "local"
       : "defer";
@@ -91,7 +91,7 @@ const POLICY: { readonly [O in keyof Operations]: (core: NodeCore, subject: Oper
 
   effect(core, { kind, handle, targetPath, description, isIdempotent }) {
     if (handle && isIdempotent && isLocalChange(core, handle)) return "local";
-    if (!core.has("earlyResponses") || handle?.commitState.respondsEarly === false) return "await";
+    if (handle?.commitState.respondsEarly === false) return "await";
     // The removal of a tree and a directory with staged files go on in the work directory.
     if (kind === EFFECT_RENAME) return parentOf(targetPath ?? "") === EFFECTS_DIRECTORY ? "await" : "defer";
     return kind === EFFECT_DELETE ||
@@ -136,7 +136,7 @@ const POLICY: { readonly [O in keyof Operations]: (core: NodeCore, subject: Oper
     const { respondsEarly, inDoubt, delegated } = handle.commitState;
     // These share an extended attribute, which two nodes must not rewrite at once.
     const setsAttributes = basic?.attributes || typeof basic?.readOnly === "boolean";
-    if (setsAttributes || basic?.created || !respondsEarly || !core.has("unloggedWriteTimes")) return "await";
+    if (setsAttributes || basic?.created || !respondsEarly) return "await";
     // If a failover loses the notification, the close of a writer makes up for it. A stream's times are its file's.
     if (!(handle.access & access.writeData) || handle.record.directory || fileOfStream(handle.path) !== null)
       return "await";

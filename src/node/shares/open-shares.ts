@@ -207,7 +207,7 @@ export async function startShares(
 /** The cluster's record of a share. */
 function shareRegister(replica: Replica, settings: v1.IShareRecord): ShareRegister & FileIdRegister {
   const record = () => replica.state.cluster().shares.find((share) => share.name === settings.name);
-  const kept = () => supports(replica.state.cluster(), "replicatedShareSettings");
+  const kept = () => replica.state.cluster().uid !== "";
   /** Answers why the record says otherwise. Throws where nothing can be put on record now: that is no word against the share. */
   const define = async (share: v1.IShareRecord, replaces = ""): Promise<string> => {
     const { error } = await replica.propose({ defineShare: { share: { ...settings, ...share }, replaces } });

@@ -5,7 +5,6 @@ import { type Identity, PrincipalList } from "../../auth/identity.js";
 import type { AclMode, ShareRight } from "../../filenode/api.js";
 import type { Replica } from "../../replica/api.js";
 import type { Runtime } from "../../runtime/index.js";
-import { supports } from "../../state/index.js";
 import { withoutDefaults } from "../../wire/export-entries.js";
 import type { v1 } from "../../wire/index.js";
 import type { NodeConfig } from "../config.js";
@@ -41,7 +40,7 @@ export interface SettingsParts {
 
 /**
  * Brings the cluster's record of this node's shares in line with its configuration, once at its start: so the node that starts
- * last decides. Not before all members know that settings may change.
+ * last decides. It waits until the cluster is founded.
  */
 export async function defineShares(
   { config, runtime, replica }: SettingsParts,
@@ -49,7 +48,7 @@ export async function defineShares(
 ): Promise<void> {
   for (const share of config.shares)
     while (!stopped()) {
-      if (supports(replica.state.cluster(), "replicatedShareSettings")) {
+      if (replica.state.cluster().uid !== "") {
         const settings = settingsOf(share);
         if (isInForce(replica, settings)) break;
         const { error } = await replica.propose({ defineShare: { share: settings } });
@@ -67,7 +66,7 @@ export async function defineShares(
 
 /** Shares of which another node's configuration says something else. */
 export function settingDoubts({ config, replica }: Pick<SettingsParts, "config" | "replica">): Condition[] {
-  if (!supports(replica.state.cluster(), "replicatedShareSettings")) return [];
+  if (replica.state.cluster().uid === "") return [];
   return config.shares
     .filter((share) => !isInForce(replica, settingsOf(share)))
     .map(({ name }) =>

@@ -97,8 +97,6 @@ class SharesAdmin {
     const { replica } = this.parts;
     const deadlineMs = this.deadlineMs();
     await replica.readBarrier(deadlineMs);
-    if (!supports(replica.state.cluster(), "shareDefinitions"))
-      throw notNow("some nodes are too old to change shares while they run", "holdfast upgrade");
     const name = (request.name ?? "").normalize("NFC");
     if (request.action === "reset") return this.reset(name, request, deadlineMs);
     if (request.action === "accept") return this.accept(name, !!request.checkOnly);

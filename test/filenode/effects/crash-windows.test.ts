@@ -12,6 +12,7 @@ import { Prng } from "../../../src/testing/sim/prng.js";
 import type { v1 } from "../../../src/wire/index.js";
 import { withRealms } from "../realms.js";
 import { seedOr } from "../../soak.js";
+import { wayOf } from "./by-temporary-names.js";
 import { inQuotas, inSubvolumes } from "./in-realms.js";
 import { build, checkOnce, inPlace, type Operation, operations, takeOver } from "./operations.js";
 
@@ -34,7 +35,7 @@ async function crashAt(
     throw new Crash(name);
   });
   try {
-    await performEffect(vfs, record, data, "first", undefined, atVersion5);
+    await wayOf(atVersion5).performEffect(vfs, record, data);
   } catch (error) {
     if (!(error instanceof Crash)) throw error;
   } finally {
@@ -43,8 +44,8 @@ async function crashAt(
   return died;
 }
 
-async function clean(vfs: Vfs, record: v1.IEffectRecord): Promise<null> {
-  await cleanEffect(vfs, record.id ?? 0, record);
+async function clean(vfs: Vfs, record: v1.IEffectRecord, atVersion5: boolean): Promise<null> {
+  await wayOf(atVersion5).cleanEffect(vfs, record.id ?? 0, record);
   return null;
 }
 
@@ -64,7 +65,7 @@ async function eachPoint(
       // One that ended is on record as done: nobody resolves it, and it must be there after the power failed.
       const error =
         died === null
-          ? await clean(successor, record)
+          ? await clean(successor, record, operation.inPlace === "all")
           : await takeOver(successor, record, operation.inPlace !== undefined);
       await checkOnce(successor, operation, error, where);
       if (died === null) return n - 1;

@@ -1,14 +1,10 @@
 import assert from "node:assert/strict";
-import {
-  cleanEffect,
-  cleanLeftovers,
-  performEffect,
-  resolveEffect,
-} from "../../../src/filenode/effects/index.js";
+import { cleanLeftovers } from "../../../src/filenode/effects/index.js";
 import { KnownWorkspaces } from "../../../src/filenode/effects/workspace.js";
 import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
 import { type MemoryOperation, MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
 import { ensureEffectsDirectory } from "../../../src/vfs/names.js";
+import { wayOf } from "./by-temporary-names.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { type ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import type { v1 } from "../../../src/wire/index.js";
@@ -68,7 +64,7 @@ async function work(
         throw error;
       },
     );
-    await cleanEffect(vfs, record.id ?? 0, record, known, inPlace);
+    await wayOf(inPlace).cleanEffect(vfs, record.id ?? 0, record, known);
     return { died: null, outcome };
   } catch (error) {
     if (!(error instanceof Dead)) throw error;
@@ -104,9 +100,11 @@ async function threeNodes(
   const one = mount(first, "n1");
   const [byFirst, byHeirs] = [operation.inPlace === "all", operation.inPlace !== undefined];
   const inherit = (vfs: MemoryVfs, node: "n2" | "n3") =>
-    work(vfs, record, byHeirs, known[node], () => resolveEffect(vfs, record, known[node], byHeirs));
+    work(vfs, record, byHeirs, known[node], () =>
+      wayOf(byHeirs).performEffect(vfs, record, undefined, "resolve", known[node]),
+    );
   let outcome = await work(one, record, byFirst, known.n1, () =>
-    performEffect(one, record, data, "first", known.n1, byFirst),
+    wayOf(byFirst).performEffect(one, record, data, "first", known.n1),
   );
   const firstDied = outcome.died;
   if (outcome.died !== null && cuts.atDeaths) share.powerCut(random);

@@ -11,9 +11,8 @@ import { build, hiddenNames, readTree } from "./operations.js";
 const FILE = { id: 7, kind: v1.EffectKind.EFFECT_CREATE, path: "x" };
 const DIRECTORY = { id: 7, kind: v1.EffectKind.EFFECT_MKDIR, path: "x", directory: true };
 
-const perform = (vfs: Vfs, record: v1.IEffectRecord) =>
-  performEffect(vfs, record, undefined, "first", undefined, true);
-const resolve = (vfs: Vfs, record: v1.IEffectRecord) => resolveEffect(vfs, record, undefined, true);
+const perform = (vfs: Vfs, record: v1.IEffectRecord) => performEffect(vfs, record);
+const resolve = (vfs: Vfs, record: v1.IEffectRecord) => resolveEffect(vfs, record);
 
 function rejecting(share: MemoryShare, rejected: MemoryOperation, code: ErrorCode): Vfs {
   return new MemoryVfs(share, "n1", (operation, path, phase) => {

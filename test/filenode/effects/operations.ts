@@ -4,7 +4,7 @@ import type { MemoryInode, MemoryShare } from "../../../src/testing/memory/memor
 import { temporaryPathBeside } from "../../../src/filenode/effects/birth.js";
 import { digestOf } from "../../../src/filenode/effects/append.js";
 import { ensureEffectsDirectory, stagedName } from "../../../src/vfs/names.js";
-import { cleanEffect, resolveEffect } from "../../../src/filenode/effects/index.js";
+import { wayOf } from "./by-temporary-names.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import { v1 } from "../../../src/wire/index.js";
 
@@ -317,12 +317,12 @@ export async function takeOver(
 ): Promise<ErrorCode | null> {
   let error: ErrorCode | null = null;
   try {
-    await resolveEffect(vfs, record, undefined, atVersion5);
+    await wayOf(atVersion5).performEffect(vfs, record, undefined, "resolve");
   } catch (thrown) {
     assert.ok(thrown instanceof HoldfastError, String(thrown));
     error = thrown.code;
   }
-  await cleanEffect(vfs, record.id ?? 0, record, undefined, atVersion5);
+  await wayOf(atVersion5).cleanEffect(vfs, record.id ?? 0, record);
   return error;
 }
 

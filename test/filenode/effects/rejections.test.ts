@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { cleanEffect, performEffect, resolveEffect } from "../../../src/filenode/effects/index.js";
+import { cleanEffect, performEffect, resolveEffect } from "./by-temporary-names.js";
 import { sessionOfStaged } from "../../../src/vfs/names.js";
 import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
 import { type MemoryOperation, MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { Vfs } from "../../../src/vfs/api.js";
 import { digestOf } from "../../../src/filenode/effects/append.js";
-import { cleanEffect, performEffect, resolveEffect } from "../../../src/filenode/effects/index.js";
+import { cleanEffect, performEffect, resolveEffect } from "./by-temporary-names.js";
 import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
 import { type MemoryOperation, MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";

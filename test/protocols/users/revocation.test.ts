@@ -11,14 +11,11 @@ import {
   STATUS_USER_SESSION_DELETED,
 } from "../../../src/protocols/smb/wire/status.js";
 import { ntHash } from "../../../src/auth/users/passwords.js";
-import { recordOf } from "../../../src/auth/users/records.js";
-import type { User } from "../../../src/auth/users/users-file.js";
 import { Users } from "../../../src/auth/users/users.js";
 import { Subscribers } from "../../../src/runtime/subscribers.js";
 import type { v1 } from "../../../src/wire/index.js";
 import { quiet } from "../../filenode/world.js";
 import { context, fixed, PASSWORD, SmbClient } from "../smb/client.js";
-import { userNamed } from "../smb/loopback.js";
 import { client, SmbWorld } from "../smb/world.js";
 import { replicaOf } from "./replica.js";
 
@@ -209,25 +206,5 @@ describe("revocation over SMB", () => {
     assert.equal(handles(), 1);
     assert.notEqual((await write(anna, writing.file)).status, 0);
     await anna.must(SMB2_READ, fixed(49, { u32_4: 1, b_16: reading.file }));
-  });
-
-  it("reaches connected sessions below level 4, where no login is on record", async () => {
-    world = new SmbWorld();
-    const apply = world.coordinator.apply.bind(world.coordinator);
-    world.coordinator.apply = (command, take) =>
-      apply(command.raiseLevel ? { raiseLevel: { ...command.raiseLevel, level: 3 } } : command, take);
-    const users = await Users.open(undefined, world.time.runtime(9));
-    const only = (user?: v1.IUserRecord) => users.ofCluster({ user: () => user, users: () => [] });
-    only(recordOf(userNamed("anna") as User));
-    const anna = await client(await start("n1", users));
-    const { file } = await anna.create("a.txt", persistent(1));
-    assert.deepEqual(
-      Array.from(world.coordinator.state.sessions(), ({ login }) => login),
-      [""],
-    );
-    only();
-    await pass();
-    assert.equal((await write(anna, file)).status, STATUS_USER_SESSION_DELETED);
-    assert.equal(handles(), 0);
   });
 });

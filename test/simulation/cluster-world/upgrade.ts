@@ -1,10 +1,10 @@
 import type { ReplicaNode } from "../../../src/replica/replica.js";
-import { clusterVersionOf, NEWEST_LEVEL } from "../../../src/state/index.js";
+import { clusterVersionOf, NEWEST_LEVEL, OLDEST_LEVEL } from "../../../src/state/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
 import type { ClusterNode } from "./cluster-node.js";
 import type { ClusterWorld } from "./cluster-world.js";
 
-/** Some members begin with a program from before there were versions, and get the present one while everything goes on. */
+/** Some members begin with the oldest program that may take part, and get the present one while everything goes on. */
 export class Upgrade {
   private readonly older: ClusterNode[] = [];
 
@@ -18,7 +18,7 @@ export class Upgrade {
     if (!this.prng.chance(0.4)) return;
     for (const node of this.world.nodes) {
       if (!this.prng.chance(0.6)) continue;
-      node.newestLevel = 1;
+      node.newestLevel = OLDEST_LEVEL;
       this.older.push(node);
       this.world.sim.after(this.prng.exponential(6_000_000), () => this.upgrade(node));
     }
