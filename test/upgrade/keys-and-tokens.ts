@@ -38,7 +38,7 @@ export async function leaveKeysAndTokens(
     nodes,
     incarnation: 1,
     leaseMs: RECORDED_LEASE_MS,
-    resolve: () => undefined,
+    resolve: () => Promise.reject(new Error("it stays unresolved")),
   });
   await server.once(DONE, 1, { intent: () => INTENT, effect: () => "shipped" });
   const dying = { intent: () => INTENT, effect: () => Promise.reject(new Error("the server dies here")) };

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { gunzipSync, gzipSync } from "node:zlib";
 import type { Tokens } from "./keys-and-tokens.js";
+import type { Version14 } from "./version-14.js";
 
 /** Written by earlier programs, and opened by every later one. */
 export const DATA = fileURLToPath(new URL("../../../test/data/", import.meta.url));
@@ -60,6 +61,7 @@ export interface Expected {
   readonly seen: Plain;
   /** From cluster version 13 on. */
   readonly tokens?: Tokens | undefined;
+  readonly version14?: Version14 | undefined;
 }
 
 export function expectedOf(commit: string): Expected {

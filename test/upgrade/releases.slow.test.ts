@@ -13,11 +13,12 @@ import { assertKeysGoOn, assertTokensFence } from "./keys-and-tokens.js";
 import { Office, PORTABLE_TREES, shareDirectories } from "./office.js";
 import { expectedOf, type Plain, readCompressed, recordedReleases, recordingOf } from "./recorded.js";
 import { type Tree, writeTree } from "./tree.js";
+import { assertVersion14GoesOn } from "./version-14.js";
 
 for (const commit of recordedReleases())
   describe(`a node with the snapshot, the users file and the share of release ${commit}`, function () {
     this.timeout(300_000);
-    const { version, snapshot, token, seen, tokens } = expectedOf(commit);
+    const { version, snapshot, token, seen, tokens, version14 } = expectedOf(commit);
     let cluster: TestCluster;
     let file: string;
 
@@ -81,4 +82,7 @@ for (const commit of recordedReleases())
     it("keeps the responses and the epochs of its resume keys", () =>
       assertKeysGoOn(present, nodes(), tokens));
     it("keeps its fencing tokens", () => assertTokensFence(present, nodes(), tokens));
+    if (version14 === undefined) return;
+    it("keeps its named locks, the outcomes of once, and its rejections", () =>
+      assertVersion14GoesOn(present, nodes(), version14));
   });

@@ -3,6 +3,7 @@ import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { loadSnapshot, openSnapshot } from "../../src/recovery/snapshot-file.js";
+import type { StateView } from "../../src/state/index.js";
 import { LINKS_CHECKED } from "../../src/vfs/inode-records.js";
 import { assertLists, assertSame, opened, readDirectory, replayed } from "./directory.js";
 import { assertResolves, ORDERED_KEYS } from "./keys-and-tokens.js";
@@ -11,6 +12,7 @@ import { CHECKED_LINKS } from "./office.js";
 import { expectedOf, readCompressed, type RecordedLogs, recordedReleases, recordingOf } from "./recorded.js";
 import { LATEST_RELEASE } from "./release-program.js";
 import { type Tree, writeTree } from "./tree.js";
+import { assertHasVersion14, featuresNotIn, LOCKS_BY_NAME } from "./version-14.js";
 
 describe("the latest release", () => {
   it("is recorded", () => assert.ok(recordedReleases().includes(LATEST_RELEASE)));
@@ -20,7 +22,12 @@ for (const commit of recordedReleases())
   describe(`what release ${commit} wrote`, () => {
     const { commands, runs } = readCompressed<RecordedLogs>(recordingOf(commit).logs);
     const files = readCompressed<Tree>(recordingOf(commit).files);
-    const { version, stored, listed } = expectedOf(commit);
+    const { version, stored, listed, version14 } = expectedOf(commit);
+    const assertHas = (state: StateView) => {
+      assertLists(state, listed);
+      if (version >= LOCKS_BY_NAME)
+        assertHasVersion14(state, version14 ?? assert.fail("it was not recorded"));
+    };
     let directory: string;
     beforeEach(() => {
       directory = mkdtempSync(join(tmpdir(), "holdfast-release-"));
@@ -37,6 +44,10 @@ for (const commit of recordedReleases())
       );
     });
 
+    if (version >= LOCKS_BY_NAME)
+      it("they depend on each feature of cluster version 14", () =>
+        assert.deepEqual(featuresNotIn(runs), []));
+
     it("the data directory of a killed member holds the state that its log gives", async () => {
       await writeTree(files, "n1", directory);
       const names = readdirSync(join(directory, "n1", "db")).join();
@@ -50,7 +61,7 @@ for (const commit of recordedReleases())
       await writeTree(files, "n1", directory);
       const replica = await opened(join(directory, "n1", "db"), 1);
       try {
-        assertLists(replica.state, listed);
+        assertHas(replica.state);
         if (version < ORDERED_KEYS) return;
         await assertResolves(replica.state);
         assert.equal(replica.state.node("n3")?.fencing, true);
@@ -65,6 +76,6 @@ for (const commit of recordedReleases())
 
     it("a snapshot loads with the same", async () => {
       await writeTree(files, "snapshot", directory);
-      assertLists(await loadSnapshot(await openSnapshot(join(directory, "snapshot"))), listed);
+      assertHas(await loadSnapshot(await openSnapshot(join(directory, "snapshot"))));
     });
   });

@@ -12,6 +12,7 @@ import { CHECKED_LINKS, type Command, Office, shareDirectories } from "../office
 import { type Expected, type Listed, type Plain, plain, recordingOf, writeCompressed } from "../recorded.js";
 import { moduleOf } from "../release-program.js";
 import { readTree } from "../tree.js";
+import { leaveVersion14, LOCKS_BY_NAME } from "../version-14.js";
 import { type ClientLibrary, Work } from "../work.js";
 
 const CALL_MS = 60_000;
@@ -33,6 +34,7 @@ export async function recordFiles(commit: string, program: string): Promise<void
     return execFileSync(process.execPath, [...bin, ...args], { input, encoding: "utf8" });
   };
   let left: Awaited<ReturnType<typeof leaveKeysAndTokens>> | undefined;
+  let named: Awaited<ReturnType<typeof leaveVersion14>> | undefined;
   try {
     const office = await Office.of(cluster, version);
     const token = office.makeUsers(command);
@@ -59,6 +61,7 @@ export async function recordFiles(commit: string, program: string): Promise<void
       );
     if (version >= ORDERED_KEYS) {
       left = await leaveKeysAndTokens(library, endpoints);
+      if (version >= LOCKS_BY_NAME) named = await leaveVersion14(library, endpoints);
       await leaveFence(cluster);
     }
 
@@ -72,11 +75,21 @@ export async function recordFiles(commit: string, program: string): Promise<void
     writeCompressed(recording.files, await readTree(cluster.folder, tops));
     const { entries, applied, state } = await readDirectory(cluster.node("n1").data, storage);
     const stored = { entries: entries.length, applied, records: state.size };
-    const expected: Expected = { version, stored, listed, snapshot, token, seen, tokens: left?.tokens };
+    const expected: Expected = {
+      version,
+      stored,
+      listed,
+      snapshot,
+      token,
+      seen,
+      tokens: left?.tokens,
+      version14: named?.left,
+    };
     writeFileSync(recording.expected, `${JSON.stringify(expected, null, 1)}\n`);
   } finally {
     work.abandon();
     left?.server.close();
+    named?.end();
     await cluster.destroy();
   }
 }

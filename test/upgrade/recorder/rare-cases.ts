@@ -6,7 +6,7 @@ import { v1 } from "../../../src/wire/index.js";
 import { limits } from "../../../src/wire/limits.js";
 
 type Harness = typeof import("../../state/harness.js");
-const { World, ALL, READ, RH, WRITE } = (await import(
+const { World, guid, ALL, READ, RH, WRITE } = (await import(
   join(process.cwd(), "dist/test/state/harness.js")
 )) as Harness;
 
@@ -143,5 +143,70 @@ describe("rare cases", () => {
     const handle = world.opened(waiter);
     for (let i = 0; i <= limits.waitingLocksPerFileMax; i++)
       world.lock(waiter, handle, 0, 1, { failImmediately: false });
+  });
+});
+
+describe("rare cases of cluster version 14", () => {
+  const acquire = (holder: string, more: v1.ILockClaimRecord = {}) => ({
+    acquireLock: {
+      claim: { id: guid(holder), name: "leader", value: holder, timeoutMs: 5_000, node: "n1", ...more },
+      waits: true,
+    },
+  });
+
+  it("a lock with a value is recalled, revoked, and passed on by its holder's watchdog", () => {
+    const world = new World({ level: 14 });
+    const processId = guid("process");
+    world.ok(acquire("anna", { processId, principal: "user:anna", clientAddress: "192.0.2.7" }));
+    const recall = { name: "leader", token: world.index, reason: "maintenance", requestedBy: "admin" };
+    world.run({ recallLock: recall });
+    for (const holder of ["anna again", "bert"])
+      world.ok(acquire(holder, holder === "bert" ? {} : { processId }));
+    for (const force of [false, false, true]) world.ok({ recallLock: { ...recall, force } });
+    for (let copies = 0; copies < 2; copies++) world.ok({ endLockProcess: { processId } });
+    world.run({ recallLock: recall });
+    world.run(acquire("late", { processId }));
+  });
+
+  it("a session without files leaves a node that waits for its fence", () => {
+    const world = new World({ level: 14 });
+    const [anna, ben] = [world.client("anna"), world.client("ben")];
+    world.ok(acquire("anna", { sessionId: anna.sessionId }));
+    world.opened(ben);
+    const sessionIds = [anna.sessionId, ben.sessionId];
+    for (const incarnation of [2, 1])
+      world.run({ moveLockSessions: { node: "n1", incarnation, sessionIds } });
+  });
+
+  it("a node registers its lease, and servers share a certificate", () => {
+    const world = new World({ level: 14 });
+    world.register("n1", 2, { leaseMs: 3_000 });
+    const ofGroup = (group: string) => ({ foreign: true, labels: { group }, certificate: group });
+    for (const name of ["kv-a", "kv-b"]) world.register(name, 1, ofGroup("billing"));
+    world.register("kv-a", 2, ofGroup("other"));
+  });
+
+  it("a drain moves nothing, and a transfer counts the handles that it closes", () => {
+    const world = new World({ level: 14 });
+    world.ok({ beginOperation: { operation: { id: "drain", kind: "drain" }, drainedNode: "n3" } });
+    const client = world.client("anna");
+    world.opened(client, { kind: v1.HandleKind.PLAIN });
+    const items = [
+      { sessionId: client.sessionId, from: "n1", to: "n2", epochBefore: world.session(client).epoch ?? 0 },
+    ];
+    world.ok({ beginOperation: { operation: { id: "transfer", kind: "transfer", items } } });
+  });
+
+  it("a rejection is stored, stands against a second one, and replaces a success", () => {
+    const world = new World({ level: 14 });
+    const client = world.client("anna");
+    const fence = { ...world.fence(client), callHash: 7 };
+    const reject = (sequence: number, code: v1.ErrorCode, replaces = false) => ({
+      rejectCall: { fence, request: { slot: 0, sequence }, error: { code, message: "rejected" }, replaces },
+    });
+    world.ok(reject(1, v1.ErrorCode.OBJECT_NAME_NOT_FOUND));
+    world.run(reject(1, v1.ErrorCode.ACCESS_DENIED));
+    world.opened(client, { request: { slot: 0, sequence: 2 } });
+    world.ok(reject(2, v1.ErrorCode.DIRECTORY_NOT_EMPTY, true));
   });
 });
