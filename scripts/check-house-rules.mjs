@@ -281,7 +281,7 @@ for (const page of pagesOf(root)) {
 
 /** A guide shows one path through a task. The manual has no limit in total, so details move to the reference. */
 const GUIDE_WORDS_MAX = 1_200;
-const GUIDES = /^docs\/(start\.md|operating\/|clients\/|coding\/(?!library\.md|resume-keys\.md))/;
+const GUIDES = /^docs\/(start\.md|operating\/|clients\/|coding\/(?!library\.md|resume-keys-reference\.md))/;
 
 for (const page of pagesOf(root).filter((name) => GUIDES.test(name))) {
   const pieces = readFileSync(join(root, page), "utf8").split(/\s+/);

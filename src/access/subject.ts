@@ -116,7 +116,7 @@ function rejectionOf(who: Who, what: string, name: string): HoldfastError {
   if (who === "member" || who === "peer")
     return denied(
       `is for the nodes of the cluster, and the certificate is ${name}'s`,
-      "holdfast members lists them; docs/coding/resume-keys.md has the calls for other file servers",
+      "holdfast members lists them; docs/coding/resume-keys-reference.md has the calls for other file servers",
     );
   return denied(
     "is not a call for clients or file servers",

@@ -62,7 +62,7 @@ interface Known extends OwnedKey {
   readonly ttlMs: number;
 }
 
-/** Rules 2, 4 and 5 of docs/coding/resume-keys.md. The caller runs one method at a time for each key. */
+/** Rules 2, 4 and 5 of docs/coding/resume-keys-reference.md. The caller runs one method at a time for each key. */
 export class KeyRequests {
   readonly #known = new BoundedMap<string, Known>(KNOWN_MAX);
 

@@ -42,7 +42,7 @@ const tlsSchema = z.strictObject({
     .record(z.string().max(256), z.array(z.string().min(1).max(64)).min(1).max(1_000))
     .optional()
     .describe(
-      "For a [group of file servers](../coding/resume-keys.md#private-groups), the common names of the certificates that it admits besides the one that has its name. The locks whose names begin with `GROUP/` become private too. Requires `operators`.",
+      "For a [group of file servers](../coding/resume-keys-reference.md#private-groups), the common names of the certificates that it admits besides the one that has its name. The locks whose names begin with `GROUP/` become private too. Requires `operators`.",
     )
     .register(reloaded),
 });

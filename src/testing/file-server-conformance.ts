@@ -136,7 +136,7 @@ async function overtakenAt(
   return { stopped, heir, done, late };
 }
 
-/** The known ways to get a file server wrong, as cases (docs/coding/resume-keys.md). */
+/** The known ways to get a file server wrong, as cases (docs/coding/resume-keys-reference.md). */
 export const fileServerConformance: readonly FileServerCase[] = [
   {
     name: "a repeat gets the first answer and changes nothing",

@@ -9,7 +9,7 @@ const source = fileURLToPath(new URL("../../../examples/kv-file-server.ts", impo
 const withLibrary = fileURLToPath(new URL("../../../examples/counter-server.mjs", import.meta.url));
 const script = fileURLToPath(new URL("../../examples/kv-file-server.js", import.meta.url));
 
-/** The worked example of docs/coding/resume-keys.md: two servers on one directory, one is killed. */
+/** The worked example of docs/coding/resume-keys-reference.md: two servers on one directory, one is killed. */
 describe("a file server that is not ours", function () {
   this.timeout(300_000);
   let cluster: TestCluster;

@@ -9,6 +9,7 @@ import { quoted } from "../../src/wire/shell.js";
 import { sambaConfig } from "../protocols/smb/samba.js";
 import { bin, ended, until } from "./cluster.js";
 import { followKeyGuide } from "./key-guide.js";
+import { stepsOf, typeSteps } from "./terminal.js";
 import { startUp, type Up } from "./up.js";
 
 const README = readFileSync(new URL("../../../README.md", import.meta.url), "utf8");
@@ -60,6 +61,17 @@ describe("the first steps after holdfast up", function () {
     assert.deepEqual(
       outputs.slice(-3).map((text) => text.includes(README)),
       [true, true, true],
+    );
+  });
+
+  it("the lock of Getting started survives a kill", async () => {
+    const page = readFileSync(new URL("../../../docs/start.md", import.meta.url), "utf8");
+    const section = /^## Take a lock.*?^## /ms.exec(page)?.[0] ?? assert.fail("the page takes no lock");
+    const endpoints = /export HOLDFAST_ENDPOINTS=(\S+)/.exec(up.said)?.[1] ?? assert.fail(up.said);
+    const steps = stepsOf(section.replaceAll("...\n", ""));
+    assert.equal(steps.length, 4);
+    await typeSteps(steps, { cwd: directory, env: { HOLDFAST_ENDPOINTS: endpoints } }, (command) =>
+      command.replace("holdfast lock", `${quoted(process.execPath)} ${quoted(bin)} lock`),
     );
   });
 

@@ -6,7 +6,8 @@ import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { ended, TestCluster, until } from "./cluster.js";
+import { quoted } from "../../src/wire/shell.js";
+import { bin, ended, TestCluster, until } from "./cluster.js";
 import {
   buildLeaders,
   commandsWith,
@@ -16,6 +17,7 @@ import {
   root,
   shellIn,
 } from "./leader-programs.js";
+import { stepsOf, typeSteps } from "./terminal.js";
 
 const WITHIN_MS = 90_000;
 const TURNS = ["go", "python", "script", "second", "last"];
@@ -80,6 +82,23 @@ describe("named locks in other languages", function () {
       const text = readFileSync(join(root, `examples/leader.${language}`), "utf8");
       assert.ok(text.trimEnd().split("\n").length <= 15, language);
     }
+  });
+
+  it("the leaders and the follower in JavaScript do what the guide prints", async () => {
+    const steps = stepsOf(
+      readFileSync(join(root, "docs/coding/locks.md"), "utf8").replaceAll(/token: \d+/g, "token: N"),
+    );
+    assert.ok(steps.length >= 8);
+    const holdfast = `${quoted(process.execPath)} ${quoted(bin)}`;
+    const env = { NODES: cluster.endpoints, HOLDFAST_ENDPOINTS: cluster.endpoints };
+    await typeSteps(steps, { cwd: root, env }, (command) =>
+      command
+        .replace("follower.mjs", "$& > >(sed -u 's/token: [0-9]*/token: N/')")
+        // A reader types so slowly that the candidate waits by then.
+        .replace(/^npx holdfast transfer .*/, "until $& --dry-run > /dev/null; do sleep 0.2; done; $&")
+        .replaceAll("npx holdfast", holdfast)
+        .replace(/^node /, `${quoted(process.execPath)} `),
+    );
   });
 
   it("grpcurl takes, renews and releases a lock as the guide says", async function () {

@@ -61,7 +61,7 @@ describe("resume keys on three nodes", function () {
 
   // It comes first, since the page shows the epochs of a new cluster.
   it("do what the guide prints", () =>
-    followKeyGuide(readFileSync(new URL("../../../docs/coding/file-servers.md", import.meta.url), "utf8"), {
+    followKeyGuide(readFileSync(new URL("../../../docs/coding/resume-keys.md", import.meta.url), "utf8"), {
       directory: cluster.folder,
       endpoints: cluster.endpoints,
       examples: fileURLToPath(new URL("../../../examples", import.meta.url)),

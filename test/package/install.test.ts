@@ -100,7 +100,7 @@ describe("an installation in an empty project", function () {
       await succeed(project, "npx", ...npx, "files", "put", "first.ts", "demo:/first.ts");
       assert.equal(await succeed(project, "npx", ...npx, "files", "cat", "demo:/first.ts"), firstProgram());
       const installed = join(project, "node_modules", "holdfast");
-      await followKeyGuide(readFileSync(join(installed, "docs/coding/file-servers.md"), "utf8"), {
+      await followKeyGuide(readFileSync(join(installed, "docs/coding/resume-keys.md"), "utf8"), {
         directory: project,
         endpoints: nodes[1] ?? "",
         examples: join(installed, "examples"),

@@ -46,7 +46,7 @@ export async function keys(context: CliContext, filters: KeyFilters): Promise<nu
     columns: filters.showState ? [...COLUMNS, DATA] : COLUMNS,
     rows,
     extra: { revision },
-    empty: isFiltered ? "no such resume keys" : "no resume keys. Next: docs/coding/file-servers.md",
+    empty: isFiltered ? "no such resume keys" : "no resume keys. Next: docs/coding/resume-keys.md",
   });
   return EXIT.ok;
 }
