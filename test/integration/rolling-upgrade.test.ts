@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
+import { cp } from "node:fs/promises";
 import { join } from "node:path";
 import { askEach } from "../../src/admin/ask.js";
 import * as present from "../../src/client/index.js";
@@ -17,7 +18,7 @@ import { type Ended, ended, TestCluster, until } from "./cluster.js";
 const WITHIN_MS = 60_000;
 const APPEND_INTERVAL_MS = 20;
 
-describe(`a rolling upgrade from release ${LATEST_RELEASE}, with clients of both programs`, function () {
+describe(`a rolling upgrade from release ${LATEST_RELEASE}, with the default lease and clients of both programs`, function () {
   this.timeout(600_000);
   const { version } = expectedOf(LATEST_RELEASE);
   let cluster: TestCluster;
@@ -26,27 +27,51 @@ describe(`a rolling upgrade from release ${LATEST_RELEASE}, with clients of both
   let works: readonly Work[] = [];
   /** The release's `holdfast lock`, whose job runs from before the upgrade until its input ends. */
   let job: { readonly child: ChildProcess; readonly ended: Promise<Ended> };
+  /** A program of each library, which holds a named lock and has run a request. */
+  const holders: {
+    name: string;
+    session: present.Session;
+    lock: present.NamedLock;
+    server: present.ResumeKeys;
+  }[] = [];
 
   before(async function () {
     program = programOrSkip(this, LATEST_RELEASE);
     older = await moduleOf<ClientLibrary>(program, "client/index.js");
-    cluster = await TestCluster.create(3, { leaseMs: 5_000 });
+    cluster = await TestCluster.create();
     for (const { name } of cluster.nodes) cluster.programs.set(name, program);
     cluster.startAll();
     await cluster.untilReady();
     await untilVersion(version);
     works = [new Work(present, addresses(), "present"), new Work(older, addresses(), "older")];
     await Promise.all(works.map((work) => work.begin()));
+    for (const [name, library] of Object.entries({ present, older })) {
+      const options = { nodes: addresses(), deadlineMs: WITHIN_MS };
+      const session = await library.connect(options);
+      const server = library.connectKeys({
+        ...options,
+        server: `once-${name}`,
+        group: "once",
+        resolve: () => "resolved",
+      });
+      holders.push({ name, session, server, lock: await session.lock(name) });
+      await server.once(`once/${name}`, 1, { intent: () => name, effect: () => "first" });
+    }
     job = lockOfRelease("--", "sh", "-c", 'echo "$HOLDFAST_TOKEN"; cat');
     await Promise.race([once(job.child.stdout ?? assert.fail(), "data"), job.ended]);
   });
   after(async () => {
     for (const work of works) work.abandon();
+    for (const { session, server } of holders) {
+      session.abandon();
+      server.close();
+    }
     job?.child.kill("SIGKILL");
     job?.child.stdin?.end();
     await cluster?.destroy();
   });
 
+  const leftBy = (name: string) => join(cluster.folder, `left-by-${name}`);
   const addresses = () => cluster.nodes.map(({ grpc }) => grpc);
   const untilVersion = (wanted: number) =>
     until(`all members have cluster version ${wanted}`, WITHIN_MS, async () => {
@@ -100,9 +125,7 @@ describe(`a rolling upgrade from release ${LATEST_RELEASE}, with clients of both
 
   async function replace(name: string): Promise<void> {
     assert.equal((await cluster.kill(name, "SIGTERM")).code, 0);
-    // The release wrote these records, from entries that either program proposed.
-    const { entries, applied, state } = await readDirectory(cluster.node(name).data);
-    assertSame(state, replayed(entries, applied), name);
+    await cp(join(cluster.node(name).data, "db"), join(leftBy(name), "db"), { recursive: true });
     cluster.programs.delete(name);
     cluster.startNode(name);
     await cluster.untilReady();
@@ -110,6 +133,14 @@ describe(`a rolling upgrade from release ${LATEST_RELEASE}, with clients of both
 
   async function assertServes(): Promise<void> {
     await Promise.all(works.map((work) => work.check()));
+    for (const { name, lock, server } of holders) {
+      assert.equal(lock.lost.aborted, false, name);
+      assert.equal(
+        await server.once(`once/${name}`, 1, { intent: () => name, effect: () => "again" }),
+        "first",
+      );
+      assert.equal((await server.get(`once/${name}`))?.owner, `once-${name}`);
+    }
     await Promise.all(works.map((work) => work.round()));
   }
 
@@ -143,6 +174,19 @@ describe(`a rolling upgrade from release ${LATEST_RELEASE}, with clients of both
     }
   });
 
+  it("keeps the named locks of both libraries until they are released", async () => {
+    const session = await present.connect({ nodes: addresses(), deadlineMs: WITHIN_MS });
+    try {
+      for (const { name, lock } of holders) {
+        assert.equal(await session.tryLock(name), null, name);
+        await lock.release();
+        assert.ok((await session.lock(name, { deadlineMs: WITHIN_MS })).token > lock.token, name);
+      }
+    } finally {
+      await session.close();
+    }
+  });
+
   it("runs programs of 0.4.0 unchanged: on resume keys with either package, and on locks with this one", async () => {
     const printed = await Promise.all([
       printedWith(program, "older", cluster.endpoints, "keys"),
@@ -150,5 +194,13 @@ describe(`a rolling upgrade from release ${LATEST_RELEASE}, with clients of both
       printedWith(ROOT, "present", cluster.endpoints, "locks"),
     ]);
     assert.deepEqual(printed, [PRINTED_BY_KEYS, PRINTED_BY_KEYS, PRINTED_BY_LOCKS]);
+  });
+
+  // It comes last, since a replay holds the event loop, on which the key servers of this process renew their leases.
+  it("gives the records that the release has written, from entries that either program proposed", async () => {
+    for (const { name } of cluster.nodes) {
+      const { entries, applied, state } = await readDirectory(leftBy(name));
+      assertSame(state, replayed(entries, applied), name);
+    }
   });
 });
