@@ -370,7 +370,7 @@ export class Channel implements SessionChannel {
       ingress: scope.ingress,
       expected: session.record.posix ? request.expected : null,
       request: context?.request ?? null,
-      hash: isHashed ? hashOfCall(request, !!session.record.posix) : 0,
+      hash: isHashed ? hashOfCall(request) : 0,
       channelSequence: (context?.channelSequence ?? 0) & 0xffff,
       replay: context?.replay ?? false,
       mayBeCommitted: context?.replay ?? false,

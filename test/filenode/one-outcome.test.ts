@@ -4,6 +4,7 @@ import type { ShareRight } from "../../src/filenode/api.js";
 import { NEWEST_LEVEL } from "../../src/state/versions.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
+import { PosixClient } from "./posix-client.js";
 import { quiet, TestClient, type TestNode, World } from "./world.js";
 
 const share = "demo";
@@ -166,6 +167,15 @@ for (const version of [NEWEST_LEVEL, 13])
       assert.equal((await alice.must({ stat: { handle } })).stat?.info?.deletePending, false);
       const { resolve } = await alice.must({ resolve: { request } });
       if (isStored) assert.equal(resolve?.response?.error?.code, ErrorCode.DIRECTORY_NOT_EMPTY);
+    });
+
+    itIfStored("a POSIX session's link is no copy of its link between other names", async () => {
+      await touch(n1, "job");
+      const posix = await new PosixClient(9).open(n1);
+      request = posix.requestId();
+      await posix.must({ link: { share, path: "job", targetPath: "same job" } }, { request });
+      const other = { link: { share, path: "missing", targetPath: "missing too" } };
+      await posix.refused(ErrorCode.REQUEST_MISMATCH, other, { request });
     });
 
     it("a late copy of an abandoned call hears that its id is used", async () => {

@@ -1,17 +1,31 @@
 import { crc32 } from "node:zlib";
+import { baseName } from "../../vfs/paths.js";
 import type { v1 } from "../../wire/index.js";
-import { handleIdOf, kindOf } from "./target.js";
+import { kindOf } from "./target.js";
 
 /** The fields in which a repeat may differ, as in `state/steps/identity.ts`. */
 const MAY_DIFFER = new Set(["context", "volatile", "handleId", "lease", "failImmediately", "omitHeld"]);
 
 /**
  * Tells two calls under one request id apart, also if one of them has made no command. Slots store the hash, so a request keeps its
- * hash in later releases. A POSIX session repeats a call with the path that its file has now.
+ * hash in later releases.
  */
-export function hashOfCall(request: v1.IFileRequest, isPosix: boolean): number {
+export function hashOfCall(request: v1.IFileRequest): number {
   const kind = kindOf(request);
-  return kind ? add(crc32(kind), isPosix ? handleIdOf(request) : request[kind]) : 0;
+  if (!kind) return 0;
+  const { expected, [kind]: body } = request;
+  return add(crc32(kind), expected ? byIds(body ?? {}, expected) : body);
+}
+
+/** A call that expects file ids is repeated with the paths that those files have now. */
+function byIds(body: object, expected: v1.IExpectedFiles): object {
+  const { path, targetPath } = body as v1.IRenameRequest;
+  return {
+    ...body,
+    expected,
+    path: expected.directoryId ? baseName(path ?? "") : expected.fileId ? "" : path,
+    targetPath: expected.targetDirectoryId ? baseName(targetPath ?? "") : targetPath,
+  };
 }
 
 /** A field with its default counts as absent, as on the wire. */
