@@ -308,15 +308,7 @@ const INVENTED_WORDS = [
   [/^companion(s|ship)?$/i, "watchdog"],
 ];
 /** Names that releases offered or that become JSON, and those that are named after them. */
-const KEPT_NAMES = new Set([
-  "Companions",
-  "IBeginAnew",
-  "PeerDoor",
-  "beginAnew",
-  "companions",
-  "doomed",
-  "patient",
-]);
+const KEPT_NAMES = new Set(["IBeginAnew", "beginAnew", "doomed"]);
 const NOT_CODE =
   /\/\/.*|\/\*[^]*?\*\/|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'|`(?:\\.|[^`\\])*`|\/(?<=[(,:=]\s*\/)(?:\\.|[^/\\\n])+\//g;
 

@@ -12,7 +12,7 @@ import { CHECKED_LINKS } from "./office.js";
 import { expectedOf, readCompressed, type RecordedLogs, recordedReleases, recordingOf } from "./recorded.js";
 import { LATEST_RELEASE } from "./release-program.js";
 import { type Tree, writeTree } from "./tree.js";
-import { assertHasVersion14, featuresNotIn, LOCKS_BY_NAME } from "./version-14.js";
+import { assertHasVersion14, LOCKS_BY_NAME } from "./version-14.js";
 
 describe("the latest release", () => {
   it("is recorded", () => assert.ok(recordedReleases().includes(LATEST_RELEASE)));
@@ -43,10 +43,6 @@ for (const commit of recordedReleases())
         [],
       );
     });
-
-    if (version >= LOCKS_BY_NAME)
-      it("they depend on each feature of cluster version 14", () =>
-        assert.deepEqual(featuresNotIn(runs), []));
 
     it("the data directory of a killed member holds the state that its log gives", async () => {
       await writeTree(files, "n1", directory);

@@ -20,14 +20,14 @@ interface PeerPacket {
 }
 
 /** Who a member is to the others, and what it thinks of their disks: the two halves of the real handshake. */
-export interface PeerDoor {
+export interface PeerListener {
   readonly self: SelfIdentity;
   readonly admit: AdmitPeer;
 }
 
 interface Endpoint {
   readonly id: number;
-  readonly listener: PeerDoor;
+  readonly listener: PeerListener;
   /** The processes that have welcomed this one, and the incarnation that each member had. */
   readonly welcomedBy: Set<Endpoint>;
   readonly incarnations: Map<number, number>;
@@ -57,7 +57,7 @@ export class SimPeerNetwork {
   }
 
   /** Makes the transport of one process of a member. */
-  join(id: number, life: number, process: SimProcess, events: PeerEvents, listener: PeerDoor): Transport {
+  join(id: number, life: number, process: SimProcess, events: PeerEvents, listener: PeerListener): Transport {
     const endpoint: Endpoint = {
       id,
       listener,

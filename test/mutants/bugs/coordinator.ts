@@ -14,7 +14,7 @@ export const COORDINATOR_BUGS = {
       [
         "../test/simulation/cluster-world/cluster-node.js",
         "this.process.pause(paused);",
-        "this.process.pause(paused); if (paused && this.secret !== null) this.parts.companions?.report(this, this.secret);",
+        "this.process.pause(paused); if (paused && this.secret !== null) this.parts.watchdogs?.report(this, this.secret);",
       ],
     ],
   },

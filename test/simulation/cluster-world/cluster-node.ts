@@ -37,7 +37,7 @@ import {
 import { JournalDisk } from "../../../src/testing/sim/journal-disk.js";
 import type { AdmitPeer } from "../../../src/transport/handshake.js";
 import type { Introductions, PeerEvents, Transport } from "../../../src/transport/api.js";
-import { Companions } from "./watchdogs.js";
+import { Watchdogs } from "./watchdogs.js";
 import type { Fences } from "./fences.js";
 import { smbListener } from "./smb-listener.js";
 import { type HeldWrites, type InKernel, type ShareTimes, processVfs } from "./sim-vfs.js";
@@ -67,7 +67,7 @@ export interface ClusterParts {
   readonly remembersDisks?: boolean;
   /** True: a blocked direction spares the responses to heartbeats, whose connection was dialled the other way. */
   readonly cutsOneConnection?: boolean;
-  readonly companions?: Companions;
+  readonly watchdogs?: Watchdogs;
   /** Null or absent: the cluster has no fence. */
   readonly fences?: Pick<Fences, "comparesStalls" | "fence" | "mountOf" | "takenOver" | "watch"> | null;
   /** An incarnation of a node is declared down. */
@@ -88,6 +88,10 @@ const GUARDED = {
 /** Where a node is reached. */
 export function addressOf(id: number): string {
   return `10.0.0.${id}:7401`;
+}
+
+export function memberOf(raftId: number): v1.IMemberRecord {
+  return { raftId, name: `n${raftId}`, incarnation: 1, grpcAddress: addressOf(raftId) };
 }
 
 /** One node with both roles: disk, clock, and a process that comes and goes. */
@@ -169,7 +173,7 @@ export class ClusterNode {
       this.log,
     );
     this.process = process;
-    this.secret = this.parts.companions?.secretFor(this) ?? null;
+    this.secret = this.parts.watchdogs?.secretFor(this) ?? null;
     this.inKernel = { changes: 0 };
     this.boot(process).catch((error: unknown) => this.ended(process, error));
   }
@@ -293,7 +297,7 @@ export class ClusterNode {
         fences
           ? selfFence.beforeNextIncarnation().then(() => storage.nextFileNodeIncarnation(above))
           : storage.nextFileNodeIncarnation(above),
-      ...(this.secret === null ? {} : { endDigest: Companions.digest(this.secret) }),
+      ...(this.secret === null ? {} : { endDigest: Watchdogs.digest(this.secret) }),
       inUse: () => fileNode.core.sessions.size > 0,
       onRegistered: () => fileNode.start(),
     });
@@ -412,7 +416,7 @@ export class ClusterNode {
     this.paused = false;
     this.disk.crash(powerLost);
     const { secret, inKernel } = this;
-    if (!powerLost && secret !== null) this.parts.companions?.ended(this, secret, () => inKernel.changes);
+    if (!powerLost && secret !== null) this.parts.watchdogs?.ended(this, secret, () => inKernel.changes);
     if (!powerLost) return;
     this.parts.share.loseUnsyncedOf(this.name, this.disk.prng);
     for (const { share } of this.parts.moreShares ?? []) share.loseUnsyncedOf(this.name, this.disk.prng);

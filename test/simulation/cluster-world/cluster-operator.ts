@@ -4,7 +4,7 @@ import type { ReplicaNode } from "../../../src/replica/replica.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import type { v1 } from "../../../src/wire/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
-import { addressOf, type ClusterNode } from "./cluster-node.js";
+import { memberOf, type ClusterNode } from "./cluster-node.js";
 import type { ClusterWorld } from "./cluster-world.js";
 
 const MOVE_LEADER_TIMEOUT_MS = 5_000;
@@ -179,7 +179,7 @@ export class ClusterOperator {
 
   private member(raftId: number, replica: ReplicaNode): v1.IMemberRecord {
     for (const member of replica.state.members()) if (member.raftId === raftId) return member;
-    return { raftId, name: `n${raftId}`, incarnation: 1, grpcAddress: addressOf(raftId) };
+    return memberOf(raftId);
   }
 
   private add(): void {

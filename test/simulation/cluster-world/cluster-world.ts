@@ -17,12 +17,12 @@ import {
 } from "../../../src/testing/sim/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
 import { ClusterClient } from "./cluster-client.js";
-import { Companions } from "./watchdogs.js";
+import { Watchdogs } from "./watchdogs.js";
 import { ClusterChecks } from "./cluster-checks.js";
 import { ClusterFaults } from "./cluster-faults.js";
 import { DiskDamage } from "./disk-damage.js";
 import { ClusterOperator } from "./cluster-operator.js";
-import { addressOf, ClusterNode, type ClusterParts } from "./cluster-node.js";
+import { addressOf, ClusterNode, type ClusterParts, memberOf } from "./cluster-node.js";
 import { type ClusterSettings, drawClusterSettings } from "./cluster-settings.js";
 import { fencedSettings, Fences } from "./fences.js";
 import { FilePromises } from "./file-promises.js";
@@ -63,13 +63,9 @@ export class ClusterWorld implements ClusterParts {
   readonly locks = new LockExclusion();
   readonly addresses: readonly string[];
   readonly promises = new FilePromises();
-  /** For clients of a program's own, which find these three here. */
-  readonly place: FilePromises["place"] = (name) => this.promises.place(name);
-  readonly appended: FilePromises["appended"] = (value, offset) => this.promises.appended(value, offset);
-  readonly named: FilePromises["named"] = (name, state) => this.promises.named(name, state);
   private readonly checks = new ClusterChecks(this);
   readonly faults: ClusterFaults;
-  readonly companions: Companions;
+  readonly watchdogs: Watchdogs;
   readonly fences: Fences | null;
   readonly damage: DiskDamage;
   private readonly unmounted: Unmounted;
@@ -110,12 +106,7 @@ export class ClusterWorld implements ClusterParts {
     this.shareTimes = { meanUs: settings.shareMeanUs, hungUntilUs: 0 };
     const ids = Array.from({ length: settings.nodes }, (_, i) => i + 1);
     this.addresses = ids.map(addressOf);
-    this.members = ids.map((raftId) => ({
-      raftId,
-      name: `n${raftId}`,
-      incarnation: 1,
-      grpcAddress: addressOf(raftId),
-    }));
+    this.members = ids.map(memberOf);
     this.replica = {
       compactEntries: settings.compactEntries,
       compactKeepEntries: Math.min(5_000, Math.floor(settings.compactEntries / 4)),
@@ -123,7 +114,7 @@ export class ClusterWorld implements ClusterParts {
       inflightMessagesMax: settings.inflightMessagesMax,
     };
     this.faults = new ClusterFaults(this, seeds.stream("faults"));
-    this.companions = new Companions(this, seeds.stream("companions"));
+    this.watchdogs = new Watchdogs(this, seeds.stream("companions"));
     this.fences = fenced ? new Fences(this, seeds.stream("fences")) : null;
     this.damage = new DiskDamage(this);
     this.unmounted = new Unmounted(this);

@@ -14,7 +14,7 @@ export interface Extras {
   readonly request?: v1.IRequestId;
   readonly channelSequence?: number;
   /** Waits as long as the stream lives. */
-  readonly patient?: boolean;
+  readonly hasNoTimeout?: boolean;
 }
 
 /** Where a client dials, and who it is. */
@@ -146,7 +146,7 @@ export class ProtocolClient {
     return new Promise((resolve) => {
       this.waiting.set(id, resolve);
       stream.send({ ...body, id, context });
-      if (extras.patient) return;
+      if (extras.hasNoTimeout) return;
       this.sim.after(TIMEOUT_US, () => {
         if (this.waiting.delete(id)) resolve({ error: { code: ErrorCode.SERVER_UNAVAILABLE } });
       });

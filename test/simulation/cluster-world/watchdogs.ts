@@ -13,7 +13,7 @@ const KERNEL_US = 1_000;
  * The watchdogs of the nodes' processes: each reports the end of its own to all coordinators, once nothing of it is left in the
  * kernel. Some are slow, say it twice, come with the word of an earlier process, or are cut off, as their host is. In half of the runs there are none.
  */
-export class Companions {
+export class Watchdogs {
   private readonly on: boolean;
   private readonly former = new Map<string, Uint8Array>();
 

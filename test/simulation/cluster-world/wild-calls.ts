@@ -150,7 +150,7 @@ export class WildCalls {
     if (waits) {
       const callId = client.nextCallId;
       void client
-        .ask({ lock }, { patient: true, request: this.request() })
+        .ask({ lock }, { hasNoTimeout: true, request: this.request() })
         .then((response) => this.locked(handle, lock, response));
       if (prng.chance(0.5))
         this.wild.world.sim.after(prng.exponential(300_000), () => void client.ask({ cancel: { callId } }));

@@ -2,9 +2,10 @@ import { changeMembers } from "../../../src/admin-server/members.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
 import { HoldfastError } from "../../../src/wire/errors.js";
 import type { v1 } from "../../../src/wire/index.js";
+import { memberOf } from "../cluster-world/cluster-node.js";
 import { type LeanNode, note } from "./node.js";
 import { SECOND_US } from "./outages.js";
-import { type LeanWorld, memberOf } from "./world.js";
+import type { LeanWorld } from "./world.js";
 
 function rejectionOnly(error: unknown): void {
   if (!(error instanceof HoldfastError)) throw error;

@@ -1,7 +1,7 @@
 import type { ReplicaNode } from "../../../src/replica/replica.js";
 import { ClusterChecks } from "../cluster-world/cluster-checks.js";
-import { addressOf, type ClusterNode, type ClusterParts } from "../cluster-world/cluster-node.js";
-import { Companions } from "../cluster-world/watchdogs.js";
+import { addressOf, type ClusterNode, type ClusterParts, memberOf } from "../cluster-world/cluster-node.js";
+import { Watchdogs } from "../cluster-world/watchdogs.js";
 import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
 import { SimNetwork, type Simulation, Violation } from "../../../src/testing/sim/index.js";
 import type { v1 } from "../../../src/wire/index.js";
@@ -15,10 +15,6 @@ import { LeanStreams } from "./streams.js";
 
 const POLL_US = 50_000;
 
-export function memberOf(raftId: number): v1.IMemberRecord {
-  return { raftId, name: `n${raftId}`, incarnation: 1, grpcAddress: addressOf(raftId) };
-}
-
 /** The hosts, links and share of one run, and the checks that hold at every moment. The first failure ends the run. */
 export class LeanWorld implements ClusterParts {
   readonly settings;
@@ -31,7 +27,7 @@ export class LeanWorld implements ClusterParts {
   readonly members: readonly v1.IMemberRecord[];
   readonly replica;
   readonly nodes: LeanNode[] = [];
-  readonly companions: Companions;
+  readonly watchdogs: Watchdogs;
   readonly outages: Outages;
   readonly fences: Mounts;
   private readonly checks = new ClusterChecks(this);
@@ -74,7 +70,7 @@ export class LeanWorld implements ClusterParts {
       shares: [{ name: "demo", continuouslyAvailable: true, scaleOut: settings.scaleOut }],
       ...(settings.compactsOften && { compactEntries: 40, compactKeepEntries: 10 }),
     };
-    this.companions = new Companions(this, seeds.stream("companions"));
+    this.watchdogs = new Watchdogs(this, seeds.stream("companions"));
     this.outages = new Outages(sim);
     this.fences = new Mounts(this, seeds.stream("mounts"));
     this.members = Array.from({ length: settings.nodes }, () => memberOf(this.addNode(false).id));
