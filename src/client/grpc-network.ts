@@ -21,11 +21,6 @@ import { expiryOf, type Pem, pemSource } from "./certificates.js";
 import type { ClientOptions } from "./options.js";
 import type { ClientNetwork, ClientStream, StreamEvents } from "./transport-api.js";
 
-/** Credentials for a client's connections: TLS where certificates are given. */
-export function clientCredentials(tls: ClientOptions["tls"], verify?: VerifyOptions): ChannelCredentials {
-  return tls === undefined ? credentials.createInsecure() : credentialsOf(pemSource(tls)(), verify);
-}
-
 function credentialsOf({ ca, key, cert }: Pem, verify?: VerifyOptions): ChannelCredentials {
   return credentials.createSsl(ca ?? null, key ?? null, cert ?? null, verify);
 }

@@ -31,7 +31,7 @@ export { Access, type AccessOption, type DispositionOption, type KindOption } fr
 export type { CallOptions } from "./call.js";
 export type { ConnectionState } from "./connection-table.js";
 export type { SessionEvents } from "./events.js";
-export { clientCredentials, GrpcClientNetwork } from "./grpc-network.js";
+export { GrpcClientNetwork } from "./grpc-network.js";
 export { Handle, type ByteRange, type FileAttributes, type LockGrant, type LockOptions } from "./handle.js";
 export type { KeyCallOptions, KeyLifetime, OnceOptions } from "./key-options.js";
 export type { EffectContext, KeyRequest, ResolveEffect } from "./key-requests.js";

@@ -42,7 +42,7 @@ type Wide<T> = T extends number ? number : T extends string ? string : T;
 
 /** Releases up to 0.5.0 exported these too. No manual showed them, so programs have no promise of them. */
 const WITHDRAWN =
-  /^testing\/(cluster-world\/|core-world\/|run-report\.|checkers\/|linearizability\/|sim\/)| KeyServer$/;
+  /^testing\/(cluster-world\/|core-world\/|run-report\.|checkers\/|linearizability\/|sim\/)| (KeyServer|clientCredentials)$/;
 
 /** The program. Each check stands on a line of its own, which ends with its name. */
 export function everyExport(then: Declarations): string {
