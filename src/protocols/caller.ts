@@ -40,12 +40,12 @@ export interface CallOptions {
   /** It gets a request id, so that a repeat has the response of the first run: for what must not be done twice. */
   readonly once?: boolean;
   /** In place of `once`, for a protocol whose clients have slots of their own. */
-  readonly request?: v1.IRequestId;
+  readonly request?: v1.IRequestId | undefined;
   /** It may wait long for others. */
   readonly waits?: boolean;
   readonly channelSequence?: number;
   /** The client says that it may have sent this before. */
-  readonly replay?: boolean;
+  readonly replay?: boolean | undefined;
   /** Where that differs from call to call. */
   readonly from?: CallOrigin;
   /** Ends a call that waits. */
@@ -76,47 +76,42 @@ export class Caller {
     private readonly onLost: (error: HoldfastError) => void,
     /** Of a session that others have used before: no request id of theirs lies above. */
     usedUpTo = 0,
+    /** What a call rejects with, for a protocol that has errors of its own. */
+    private readonly rejectionOf: (error: HoldfastError, options: CallOptions) => Error = (error) => error,
   ) {
     this.slots = new Slots(usedUpTo);
   }
 
   /** Resolves with the response; rejects with the HoldfastError that is the outcome. */
   async call(body: v1.IFileRequest, options: CallOptions = {}): Promise<v1.IFileResponse> {
-    if (!options.once) return this.untilKnown(body, options, options.request ?? null);
-    const slot = await this.slots.take(options.waits ?? false);
-    try {
-      return await this.untilKnown(body, options, { slot: slot.index, sequence: ++slot.sequence });
-    } finally {
-      this.slots.give(slot, options.waits ?? false);
-    }
-  }
-
-  private async untilKnown(
-    body: v1.IFileRequest,
-    options: CallOptions,
-    request: v1.IRequestId | null,
-  ): Promise<v1.IFileResponse> {
     const { clock, random, scheduler } = this.runtime;
+    const waits = options.waits ?? false;
+    const slot = options.once ? (this.slots.take(waits) ?? (await this.slots.queueUp(waits))) : null;
+    const request = slot ? { slot: slot.index, sequence: ++slot.sequence } : (options.request ?? null);
     let replay = options.replay ?? false;
     let pauseMs = PAUSE_FIRST_MS;
     let sinceMs: number | null = null;
-    for (;;) {
-      const context = { request, channelSequence: options.channelSequence ?? 0, replay };
-      const response = await this.send(body, context, options);
-      if (!response.error) return response;
-      // The success of a later attempt says nothing of a write that this one has left running.
-      if (body.write?.data) neverReuse(body.write.data);
-      const error = HoldfastError.fromDetail(response.error);
-      sinceMs ??= clock.monotonicMs();
-      const again = isAskedAgain(error.code) && clock.monotonicMs() - sinceMs < RETRY_TIMEOUT_MS;
-      if (!again) {
-        if (isAskedAgain(error.code) || SESSION_GONE.has(error.code)) this.onLost(error);
-        throw error;
+    try {
+      for (;;) {
+        const context = { request, channelSequence: options.channelSequence ?? 0, replay };
+        const response = await this.send(body, context, options);
+        if (!response.error) return response;
+        // The success of a later attempt says nothing of a write that this one has left running.
+        if (body.write?.data) neverReuse(body.write.data);
+        const error = HoldfastError.fromDetail(response.error);
+        sinceMs ??= clock.monotonicMs();
+        const again = isAskedAgain(error.code) && clock.monotonicMs() - sinceMs < RETRY_TIMEOUT_MS;
+        if (!again) {
+          if (isAskedAgain(error.code) || SESSION_GONE.has(error.code)) this.onLost(error);
+          throw this.rejectionOf(error, options);
+        }
+        replay = true;
+        const waitMs = Math.max(error.extras.retryAfterMs ?? 0, pauseMs / 2 + random.below(pauseMs));
+        pauseMs = Math.min(PAUSE_MAX_MS, pauseMs * 2);
+        await sleep(scheduler, waitMs);
       }
-      replay = true;
-      const waitMs = Math.max(error.extras.retryAfterMs ?? 0, pauseMs / 2 + random.below(pauseMs));
-      pauseMs = Math.min(PAUSE_MAX_MS, pauseMs * 2);
-      await sleep(scheduler, waitMs);
+    } finally {
+      if (slot) this.slots.give(slot, waits);
     }
   }
 
@@ -150,28 +145,29 @@ class Slots {
     this.free = Array.from({ length: limits.slotsPerSession }, (_, index) => ({ index, sequence }));
   }
 
-  take(waits: boolean): Promise<Slot> {
-    return new Promise((go) => {
-      this.queue.push({ waits, go });
-      this.serve();
-    });
+  /** It overtakes no queued call: while a slot is free, only calls that may not take it are queued. */
+  take(waits: boolean): Slot | undefined {
+    const slot = this.mayTake(waits) ? this.free.pop() : undefined;
+    if (slot && waits) this.waiting += 1;
+    return slot;
+  }
+
+  queueUp(waits: boolean): Promise<Slot> {
+    return new Promise((go) => this.queue.push({ waits, go }));
   }
 
   give(slot: Slot, waits: boolean): void {
     if (waits) this.waiting -= 1;
     this.free.push(slot);
-    this.serve();
+    while (this.queue.length > 0) {
+      const next = this.queue.findIndex((call) => this.mayTake(call.waits));
+      const [call] = next < 0 ? [] : this.queue.splice(next, 1);
+      if (call === undefined) return;
+      call.go(this.take(call.waits) as Slot);
+    }
   }
 
-  private serve(): void {
-    while (this.free.length > 0) {
-      const mayWait = this.waiting < limits.slotsPerSession / 2;
-      const next = this.queue.findIndex(({ waits }) => !waits || mayWait);
-      const [call] = next < 0 ? [] : this.queue.splice(next, 1);
-      const slot = call && this.free.pop();
-      if (call === undefined || slot === undefined) return;
-      if (call.waits) this.waiting += 1;
-      call.go(slot);
-    }
+  private mayTake(waits: boolean): boolean {
+    return this.free.length > 0 && (!waits || this.waiting < limits.slotsPerSession / 2);
   }
 }

@@ -24,35 +24,34 @@ export class LengthFramer {
 
   /** Keeps nothing of `chunk`. */
   take(chunk: Buffer): void {
-    for (let rest = chunk; rest.length > 0; )
-      rest = this.frame === null ? this.begin(rest) : this.append(rest);
+    for (let at = 0; at < chunk.length; )
+      at = this.frame === null ? this.begin(chunk, at) : this.append(chunk, at, this.frame);
   }
 
-  private begin(chunk: Buffer): Buffer {
-    let copied = 0;
-    while (this.headBytes < HEAD && copied < chunk.length)
-      this.head[this.headBytes++] = chunk[copied++] as number;
-    if (this.headBytes < HEAD) return chunk.subarray(copied);
+  /** These two return where the chunk goes on. */
+  private begin(chunk: Buffer, from: number): number {
+    let at = from;
+    while (this.headBytes < HEAD && at < chunk.length) this.head[this.headBytes++] = chunk[at++] as number;
+    if (this.headBytes < HEAD) return at;
     this.headBytes = 0;
     const length = this.lengthOf(this.head.readUInt32BE());
-    const rest = chunk.subarray(copied);
-    if (length === 0) return rest;
+    if (length === 0) return at;
     // Not from Node's pool: an open that keeps a few bytes of its request would keep 8 KiB.
     this.frame = length < limits.pieceBytesMax ? Buffer.allocUnsafeSlow(length) : frameMemory(length);
     this.frameBytes = 0;
-    return rest;
+    return at;
   }
 
-  private append(chunk: Buffer): Buffer {
-    const frame = this.frame as Buffer;
+  private append(chunk: Buffer, at: number, frame: Buffer): number {
+    // Only a read that follows the frame's first can be in place.
     const isInPlace =
-      chunk.buffer === frame.buffer && chunk.byteOffset === frame.byteOffset + this.frameBytes;
-    const copied = isInPlace ? chunk.length : chunk.copy(frame, this.frameBytes);
+      at === 0 && chunk.buffer === frame.buffer && chunk.byteOffset === frame.byteOffset + this.frameBytes;
+    const copied = isInPlace ? chunk.length : chunk.copy(frame, this.frameBytes, at);
     this.frameBytes += copied;
     if (this.frameBytes === frame.length) {
       this.frame = null;
       this.onFrame(frame);
     }
-    return chunk.subarray(copied);
+    return at + copied;
   }
 }

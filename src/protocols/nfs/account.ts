@@ -3,7 +3,7 @@ import { ErrorCode, type HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { type CallOptions, Caller } from "../caller.js";
-import { bytesOfKey, digestOf, fileSessionIdOf, KEY_BYTES, keyOf } from "./ids.js";
+import { digestOf, fileSessionIdOf, KEY_BYTES, keyOf } from "./ids.js";
 import { type NfsParts, Unanswered } from "./model.js";
 import { hasCode } from "./wire/status.js";
 
@@ -15,6 +15,8 @@ export interface Host {
 
 /** A client as one principal: a POSIX session of the file node. Most clients have one; its shares may name several. */
 export class Account {
+  /** Set while its session is being opened. */
+  opening: Promise<void> | null = null;
   readonly origin: CallOrigin;
   readonly sessionId: number;
   private readonly channel: FileChannel;
@@ -37,7 +39,17 @@ export class Account {
       if (notice?.leaseBreak?.key) onRecall(notice.leaseBreak.key);
       if (notice?.closing || notice?.moveTo) this.lose(notice.closing || "its session has moved");
     });
-    this.caller = new Caller(this.channel, parts.runtime, (error) => this.lostBy(error));
+    this.caller = new Caller(
+      this.channel,
+      parts.runtime,
+      (error) => this.lostBy(error),
+      0,
+      (error, options) => this.rejectionOf(error, options),
+    );
+  }
+
+  get isAttached(): boolean {
+    return this.channel.session !== null;
   }
 
   /** Null before `open` or `resume`. */
@@ -89,14 +101,14 @@ export class Account {
   }
 
   /** Rejects with the HoldfastError that is the outcome, or with Unanswered. */
-  async call(body: v1.IFileRequest, options?: CallOptions): Promise<v1.IFileResponse> {
-    try {
-      return await this.caller.call(body, options);
-    } catch (thrown) {
-      if (hasCode(thrown, ErrorCode.CANCELLED) && !options?.cancellation?.cancelled)
-        this.lose("its session was taken up on another connection");
-      throw this.isLost ? new Unanswered((thrown as Error).message) : thrown;
-    }
+  call(body: v1.IFileRequest, options?: CallOptions): Promise<v1.IFileResponse> {
+    return this.caller.call(body, options);
+  }
+
+  private rejectionOf(error: HoldfastError, { cancellation }: CallOptions): Error {
+    if (error.code === ErrorCode.CANCELLED && !cancellation?.cancelled)
+      this.lose("its session was taken up on another connection");
+    return this.isLost ? new Unanswered(error.message) : error;
   }
 
   /** The handle that a stateid names. The share is part of its id, so a stateid gives nothing under a filehandle of another share. */
@@ -106,7 +118,9 @@ export class Account {
       suffix = digestOf(limits.guidBytes - KEY_BYTES, this.sessionId, share);
       this.handleSuffixes.set(share, suffix);
     }
-    return { persistent: Buffer.concat([bytesOfKey(open), suffix]) };
+    const persistent = Buffer.allocUnsafe(limits.guidBytes);
+    persistent.set(suffix, persistent.writeUIntBE(open, 0, KEY_BYTES));
+    return { persistent };
   }
 
   /** The same at every node. Request ids begin again in a session that follows an expired one; its stateids must not. */

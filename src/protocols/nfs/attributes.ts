@@ -86,16 +86,22 @@ const SECONDS_MAX = 253_402_300_799n;
 /** The numbers of the bits that are set, in ascending order. */
 export function readBitmap(reader: XdrReader): number[] {
   const bits: number[] = [];
-  for (const [i, word] of reader.array(BITMAP_WORDS_MAX, () => reader.u32()).entries())
-    for (let bit = 0; bit < 32; bit++) if ((word >>> bit) & 1) bits.push(32 * i + bit);
+  const words = reader.u32();
+  if (words > BITMAP_WORDS_MAX) throw new BadXdr(`a bitmap of ${words} words`);
+  for (let i = 0; i < words; i++)
+    for (let word = reader.u32(), bit = 32 * i; word !== 0; word >>>= 1, bit++) if (word & 1) bits.push(bit);
   return bits;
 }
 
 export function writeBitmap(writer: XdrWriter, bits: readonly number[]): XdrWriter {
-  const words: number[] = [];
-  for (const bit of bits) words[bit >>> 5] = (words[bit >>> 5] ?? 0) | (1 << bit);
-  writer.u32(words.length);
-  for (const word of words) writer.u32((word ?? 0) >>> 0);
+  let words = 0;
+  for (const bit of bits) words = Math.max(words, (bit >>> 5) + 1);
+  writer.u32(words);
+  for (let i = 0; i < words; i++) {
+    let word = 0;
+    for (const bit of bits) if (bit >>> 5 === i) word |= 1 << bit;
+    writer.u32(word >>> 0);
+  }
   return writer;
 }
 
@@ -160,29 +166,33 @@ const WRITERS: Readonly<Record<Exclude<Name, WriteOnly>, (to: XdrWriter, of: Des
   space_free: (to, { space }) => to.u64(space?.freeBytes ?? 0),
   space_total: (to, { space }) => to.u64(space?.totalBytes ?? 0),
   space_used: (to, { info }) => to.u64(info.posix?.usedBytes ?? 0),
-  time_access: (to, { info }) => writeTime(to, nsOf(info.posix?.accessed ?? {})),
-  time_create: (to, { info }) =>
-    writeTime(
-      to,
-      nsOf({ ms: info.createdMs, beforeEpochMs: info.createdBeforeEpochMs, ticks: info.createdTicks }),
-    ),
-  time_delta: (to) => writeTime(to, NS_PER_TICK),
-  time_metadata: (to, { info }) => writeTime(to, toBigInt(info.posix?.changedNs)),
-  time_modify: (to, { info }) =>
-    writeTime(
-      to,
-      nsOf({ ms: info.modifiedMs, beforeEpochMs: info.beforeEpochMs, ticks: info.modifiedTicks }),
-    ),
+  time_access: (to, { info }) => {
+    const { ms, beforeEpochMs, ticks } = info.posix?.accessed ?? {};
+    writeTime(to, ms, beforeEpochMs, ticks);
+  },
+  time_create: (to, { info }) => writeTime(to, info.createdMs, info.createdBeforeEpochMs, info.createdTicks),
+  time_delta: (to) => writeTime(to, 0, 0, 1),
+  time_metadata: (to, { info }) => {
+    const ns = toBigInt(info.posix?.changedNs);
+    to.u64(Number(ns / NS_PER_S)).u32(Number(ns % NS_PER_S));
+  },
+  time_modify: (to, { info }) => writeTime(to, info.modifiedMs, info.beforeEpochMs, info.modifiedTicks),
   mounted_on_fileid: (to, { file, info }) =>
     to.u64(file !== PSEUDO_ROOT && file.fileId === "" ? file.export.id : (info.posix?.inode ?? 0)),
   suppattr_exclcreat: (to) => writeBitmap(to, AT_CREATE),
 };
 
+const WRITER_OF_BIT = new Map(
+  Object.entries(WRITERS).map(([name, write]) => [Attribute[name as Name] as number, write]),
+);
+
+const isKnown = (bit: number) => NAMES.has(bit);
+
 /** Of the attributes that a client asks for, those that it gets. */
-export function readable(asked: readonly number[]): number[] {
+export function readable(asked: readonly number[]): readonly number[] {
   if (asked.includes(Attribute.time_access_set) || asked.includes(Attribute.time_modify_set))
     throw new NfsError("INVAL");
-  return asked.filter((bit) => NAMES.has(bit));
+  return asked.every(isKnown) ? asked : asked.filter(isKnown);
 }
 
 const SIZE_AND_TIMES: ReadonlySet<number> = new Set([
@@ -216,19 +226,16 @@ export function writeAttributes(writer: XdrWriter, bits: readonly number[], of: 
 }
 
 export function writeValues(writer: XdrWriter, bits: readonly number[], of: Described): void {
-  for (const bit of bits) WRITERS[NAMES.get(bit) as keyof typeof WRITERS](writer, of);
+  for (const bit of bits) WRITER_OF_BIT.get(bit)?.(writer, of);
 }
 
 type Maybe = number | null | undefined;
 
-function nsOf({ ms, beforeEpochMs, ticks }: { ms?: Maybe; beforeEpochMs?: Maybe; ticks?: Maybe }): bigint {
-  return BigInt(num(ms) - num(beforeEpochMs)) * NS_PER_MS + BigInt(num(ticks)) * NS_PER_TICK;
-}
-
-/** The nanoseconds count forward, also before 1970. */
-function writeTime(writer: XdrWriter, ns: bigint): void {
-  const rest = ((ns % NS_PER_S) + NS_PER_S) % NS_PER_S;
-  writer.u64((ns - rest) / NS_PER_S).u32(Number(rest));
+/** The nanoseconds count forward, also before 1970. A tick is 100 ns. */
+function writeTime(writer: XdrWriter, afterEpochMs: Maybe, beforeEpochMs: Maybe, ticks: Maybe): void {
+  const ms = num(afterEpochMs) - num(beforeEpochMs);
+  const seconds = Math.floor(ms / 1000);
+  writer.u64(seconds).u32((ms - seconds * 1000) * 1_000_000 + num(ticks) * 100);
 }
 
 /** What a client sets. */

@@ -106,17 +106,19 @@ export class Clients {
       throw new NfsError("NOSPC");
   }
 
-  private async arrive(
+  private arrive(
     connection: Connection,
     clientId: bigint,
     attach: (client: NfsClient) => Promise<boolean>,
   ): Promise<NfsClient | null> {
     const key = keyOf(connection, clientId);
-    while (this.arriving.has(key)) await this.arriving.get(key);
-    if (connection.isEnded) throw new Unanswered("the client has left the connection");
-    const client = this.served.get(key) ?? (await this.attach(key, connection, clientId, attach));
-    await client?.heardOn(connection);
-    return client;
+    const arriving = this.arriving.get(key);
+    if (arriving) return arriving.then(() => this.arrive(connection, clientId, attach));
+    if (connection.isEnded) return Promise.reject(new Unanswered("the client has left the connection"));
+    return (
+      this.served.get(key)?.heardOn(connection) ??
+      this.attach(key, connection, clientId, attach).then((client) => client && client.heardOn(connection))
+    );
   }
 
   private attach(
@@ -132,12 +134,12 @@ export class Clients {
     this.served.set(key, client);
     const attached = (async () => {
       let exists = false;
-      const renew = client.lease.hold();
+      client.lease.hold();
       try {
         exists = await attach(client);
         return exists ? client : null;
       } finally {
-        renew();
+        client.lease.renew();
         if (!exists) client.drop();
         this.arriving.delete(key);
       }

@@ -1,3 +1,4 @@
+import { NOBODY } from "../../modes/rules.js";
 import type { Timer } from "../../runtime/api.js";
 import { within } from "../../runtime/wait.js";
 import { limits } from "../../wire/limits.js";
@@ -13,6 +14,7 @@ import {
   authError,
   beginRecord,
   CALL,
+  type CallHeader,
   endRecord,
   isReply,
   readCall,
@@ -25,8 +27,8 @@ import { INSECURE_PORT } from "./mount-failures.js";
 /** A socket, or its stand-in. */
 export interface Transport {
   readonly localAddress?: string;
-  /** Resolves when the kernel has taken the bytes, or the socket has closed. */
-  send(pieces: readonly Uint8Array[]): Promise<void>;
+  /** Calls `onSent` later, when the kernel has taken the bytes or the socket has closed. */
+  send(pieces: readonly Uint8Array[], onSent: () => void): void;
   setReading(reads: boolean): void;
   /** With a TCP reset: after an orderly close, Linux may wait 3 s before it connects again. */
   reset(): void;
@@ -83,8 +85,7 @@ export class ServerConnection implements Connection {
     if (this.isEnded) return null;
     const xid = (this.lastXid = (this.lastXid % 0xffff_ffff) + 1);
     const replied = new Promise<Buffer | null>((resolve) => this.callbacks.set(xid, resolve));
-    const record = beginRecord(xid, CALL).fixed(call);
-    void this.responses.track(record.length, this.transport.send(endRecord(record)));
+    this.send(beginRecord(xid, CALL).fixed(call));
     const reply = await within(this.server.runtime.scheduler, limits.nfsCallbackMs, replied);
     this.callbacks.delete(xid);
     return reply === "late" ? null : reply;
@@ -134,15 +135,37 @@ export class ServerConnection implements Connection {
     this.bytes += record.length;
     const request = { bytes: record.length, reservedBytes: 0 };
     try {
-      const reply = await this.answer(new XdrReader(record), request);
-      if (!this.isEnded) await this.responses.track(reply.length, this.transport.send(endRecord(reply)));
-      doneWith(record);
+      const args = new XdrReader(record);
+      const call = readCall(args);
+      let reply = this.replyBeforeCompound(call);
+      if (reply === null) {
+        const compound = new Compound(this.server, this, this.exports, call.credential ?? NOBODY, request);
+        await processCompound(compound, args, (reply = accepted(call.xid, "SUCCESS")));
+      }
+      if (this.isEnded) return this.finish(request);
+      this.send(reply, () => {
+        doneWith(record);
+        this.finish(request);
+      });
     } catch (thrown) {
       this.abort(thrown);
+      this.finish(request);
     }
+  }
+
+  private send(record: XdrWriter, onSent?: () => void): void {
+    const { length } = record;
+    this.transport.send(endRecord(record), () => {
+      this.responses.sent(length);
+      onSent?.();
+    });
+    this.responses.sending(length);
+  }
+
+  private finish(request: Request): void {
     this.responses.release(request.reservedBytes);
     this.requests -= 1;
-    this.bytes -= record.length;
+    this.bytes -= request.bytes;
     // In the next turn of the event loop: requests that are rejected wait for nothing, and would keep it.
     if (this.queue.length === 0) return;
     const { clock, scheduler } = this.server.runtime;
@@ -150,8 +173,9 @@ export class ServerConnection implements Connection {
     scheduler.soon(() => this.serve());
   }
 
-  private async answer(args: XdrReader, request: Request): Promise<XdrWriter> {
-    const { xid, rpcVersion, program, version, procedure, credential } = readCall(args);
+  /** Null: the call is a COMPOUND that may run. */
+  private replyBeforeCompound(call: CallHeader): XdrWriter | null {
+    const { xid, rpcVersion, program, version, procedure, credential } = call;
     if (rpcVersion !== RPC_VERSION) return rpcMismatch(xid);
     if (program !== NFS4_PROGRAM) {
       if (program === MOUNT_PROGRAM) this.noteMountFailure("it asks for the MOUNT protocol of NFS 3");
@@ -172,13 +196,11 @@ export class ServerConnection implements Connection {
       return authError(xid, "AUTH_TOOWEAK");
     }
     // Such a user could otherwise end the state of the host's own mounts, by naming their owner.
-    if (!this.isPrivileged && this.exports.all().every(({ secure }) => secure)) {
+    if (!this.isPrivileged && !this.exports.exist(({ secure }) => !secure)) {
       this.noteMountFailure(INSECURE_PORT);
       return authError(xid, "AUTH_TOOWEAK");
     }
-    const reply = accepted(xid, "SUCCESS");
-    await processCompound(new Compound(this.server, this, this.exports, credential, request), args, reply);
-    return reply;
+    return null;
   }
 
   private noteMountFailure(reason: string): void {

@@ -23,11 +23,18 @@ export class Exports {
   ) {}
 
   all(): Export[] {
-    return this.parts.shares().flatMap((share) => this.of(share) ?? []);
+    return this.parts
+      .shares()
+      .map((share) => this.of(share))
+      .filter((found) => found !== null);
   }
 
-  exist(): boolean {
-    return this.parts.shares().some((share) => this.of(share) !== null);
+  exist(such: (found: Export) => boolean = () => true): boolean {
+    for (const share of this.parts.shares()) {
+      const found = this.of(share);
+      if (found !== null && such(found)) return true;
+    }
+    return false;
   }
 
   listed(): Export[] {
@@ -69,14 +76,14 @@ const INVALID_ID = 0xffff_ffff;
 
 /** The ids that a request has on an export, as in exports(5). */
 export function authSysOn({ authSys }: Export, claimed: Credentials): AuthSys {
-  if (authSys === undefined) return { ...claimed, isTrusted: false };
+  const { uid, gid, gids } = claimed;
+  if (authSys === undefined) return { uid, gid, gids, isTrusted: false };
   const { squash, anonUid, anonGid } = authSys;
   // AUTH_NONE claims no ids.
   if (squash === "all" || claimed === NOBODY)
     return { uid: anonUid, gid: anonGid, gids: [], isTrusted: true };
   const isSquashed = (id: number) => id === INVALID_ID || (id === 0 && squash === "root");
   const group = (gid: number) => (isSquashed(gid) ? anonGid : gid);
-  const { uid, gid, gids } = claimed;
   return { uid: isSquashed(uid) ? anonUid : uid, gid: group(gid), gids: gids.map(group), isTrusted: true };
 }
 

@@ -7,6 +7,7 @@ import { baseName, isInSnapshot, parentOf } from "../../wire/paths.js";
 import type { Directory } from "./change-info.js";
 import type { Compound } from "./compound.js";
 import type { ShareFile } from "./filehandles.js";
+import { Unanswered } from "./model.js";
 import { childPath } from "./paths.js";
 import { hasCode, NfsError } from "./wire/status.js";
 import type { XdrReader } from "./wire/xdr.js";
@@ -23,18 +24,29 @@ type Place = string | v1.IHandleId;
  * Runs `use` with the path of a file, and again with a newer one whenever it rejects with STALE_FILE_ID. So `use` names the file's
  * id as expected. `useRemoved` runs for a file that has no name any more, and that this client has open.
  */
-export async function atPath<T>(
+export function atPath<T>(
   compound: Compound,
   file: ShareFile,
   use: (path: string) => Promise<T>,
   useRemoved?: (handle: v1.IHandleId) => Promise<T>,
 ): Promise<T> {
   if (file.fileId === "") return use("");
+  const hinted = compound.server.paths.of(file)?.path;
+  if (hinted === undefined) return atEachPlace(compound, file, use, useRemoved);
+  return use(hinted).catch((thrown: unknown) => {
+    // A path that is too long is rejected before it shows whether the file is still there.
+    if (!hasCode(thrown, ErrorCode.STALE_FILE_ID) && !isTooLong(thrown)) throw thrown;
+    return atEachPlace(compound, file, use, useRemoved);
+  });
+}
+
+async function atEachPlace<T>(
+  compound: Compound,
+  file: ShareFile,
+  use: (path: string) => Promise<T>,
+  useRemoved?: (handle: v1.IHandleId) => Promise<T>,
+): Promise<T> {
   const { paths } = compound.server;
-  const hinted = paths.of(file)?.path;
-  // A path that is too long is rejected before it shows whether the file is still there.
-  const first = hinted === undefined ? undefined : await unlessStale(use(hinted), isTooLong);
-  if (first !== undefined) return first.value;
   for await (const place of placesOf(compound, file)) {
     if (typeof place !== "string") {
       if (useRemoved !== undefined) return useRemoved(place);
@@ -81,42 +93,37 @@ async function* entriesOf({ server }: Compound, file: ShareFile): AsyncGenerator
     }
 }
 
-function unlessStale<T>(
-  call: Promise<T>,
-  mayBeStale?: (thrown: unknown) => boolean,
-): Promise<{ value: T } | undefined> {
+function unlessStale<T>(call: Promise<T>): Promise<{ value: T } | undefined> {
   return call.then(
     (value) => ({ value }),
     (thrown: unknown) => {
-      if (!hasCode(thrown, ErrorCode.STALE_FILE_ID) && !mayBeStale?.(thrown)) throw thrown;
+      if (!hasCode(thrown, ErrorCode.STALE_FILE_ID)) throw thrown;
       return undefined;
     },
   );
 }
 
 /** Runs `use` with share and path of a name in a directory. */
-export async function atEntry<T>(
+export function atEntry<T>(
   compound: Compound,
   directory: ShareFile,
   name: string,
   use: (at: { share: string; path: string }, expected: v1.IExpectedFiles) => Promise<T>,
 ): Promise<T> {
   const { share } = directory.export;
-  try {
-    return await atPath(compound, directory, (path) =>
-      use({ share, path: childPath(path, name) }, { directoryId: directory.fileId }),
-    );
-  } catch (thrown) {
+  return atPath(compound, directory, (path) =>
+    use({ share, path: childPath(path, name) }, { directoryId: directory.fileId }),
+  ).catch(async (thrown: unknown) => {
     // No path leads through a file, which the file node cannot tell from a directory that has gone.
     if (hasCode(thrown, ErrorCode.STALE_FILE_ID) || hasCode(thrown, ErrorCode.OBJECT_PATH_NOT_FOUND))
       await needDirectory(compound, directory);
     throw thrown;
-  }
+  });
 }
 
 /** Of a directory that the compound has just used. Null: this node has forgotten its path. */
-export async function directoryOf({ server, client }: Compound, file: ShareFile): Promise<Directory | null> {
-  const { sessionId } = await client.account(file.export.principal);
+export function directoryOf({ server, client }: Compound, file: ShareFile): Directory | null {
+  const { sessionId } = client.account(file.export.principal);
   const path = file.fileId === "" ? "" : server.paths.of(file)?.path;
   return path === undefined ? null : { share: file.export.share, path, sessionId };
 }
@@ -133,19 +140,16 @@ export function symlinkOr(file: ShareFile): (thrown: unknown) => never {
   };
 }
 
-export async function statOf(
-  compound: Compound,
-  file: ShareFile,
-  asked?: v1.IStatRequest,
-): Promise<v1.IStatReply> {
+export function statOf(compound: Compound, file: ShareFile, asked?: v1.IStatRequest): Promise<v1.IStatReply> {
   const { fileId, handle } = file;
-  const byHandle = (handle: v1.IHandleId) => compound.call(file, { stat: { ...asked, handle } });
+  const byHandle = (handle: v1.IHandleId) => compound.call(file, { stat: { handle, ...asked } });
   const byPath = (path: string) =>
-    compound.call(file, { stat: { ...asked, share: file.export.share, path }, expected: { fileId } });
-  const { stat } = await (handle ? byHandle(handle) : atPath(compound, file, byPath, byHandle));
-  file.info = stat?.info ?? {};
-  compound.server.paths.saw(file, file.info);
-  return stat ?? {};
+    compound.call(file, { stat: { share: file.export.share, path, ...asked }, expected: { fileId } });
+  return (handle ? byHandle(handle) : atPath(compound, file, byPath, byHandle)).then(({ stat }) => {
+    file.info = stat?.info ?? {};
+    compound.server.paths.saw(file, file.info);
+    return stat ?? {};
+  });
 }
 
 export async function spaceOf(compound: Compound, file: ShareFile): Promise<v1.ISpaceReply> {
@@ -157,20 +161,21 @@ export async function spaceOf(compound: Compound, file: ShareFile): Promise<v1.I
 }
 
 /** It is not read again within a compound, unless that changes the file. */
-export async function infoOf(compound: Compound, file: ShareFile): Promise<v1.IFileInfo> {
-  return file.info ?? (await statOf(compound, file)).info ?? {};
+export function infoOf(compound: Compound, file: ShareFile): Promise<v1.IFileInfo> {
+  return file.info ? Promise.resolve(file.info) : statOf(compound, file).then(({ info }) => info ?? {});
 }
 
 /** The descriptor of an open tells these with one system call. The other fields may be wrong. */
-export async function sizeAndTimesOf(compound: Compound, file: ShareFile): Promise<v1.IFileInfo> {
+export function sizeAndTimesOf(compound: Compound, file: ShareFile): Promise<v1.IFileInfo> {
   const handle = file.handle ?? compound.server.paths.of(file)?.handle;
   if (handle === undefined || file.info !== undefined) return infoOf(compound, file);
-  try {
-    return (await compound.call(file, { stat: { handle, sizeAndTimes: true } })).stat?.info ?? {};
-  } catch (thrown) {
-    if (!(thrown instanceof HoldfastError)) throw thrown;
-    return infoOf(compound, file);
-  }
+  return compound.call(file, { stat: { handle, sizeAndTimes: true } }).then(
+    ({ stat }) => stat?.info ?? {},
+    (thrown: unknown) => {
+      if (!(thrown instanceof HoldfastError)) throw thrown;
+      return infoOf(compound, file);
+    },
+  );
 }
 
 export async function lookUp(compound: Compound, directory: ShareFile, name: string): Promise<ShareFile> {
@@ -192,7 +197,7 @@ export function entryOf(
 ): ShareFile {
   const file = openedEntryOf(compound, directory, name, info);
   const recorded = compound.server.paths.of(file)?.recorded;
-  if (recorded !== undefined) compound.recording.add(recorded);
+  if (recorded !== undefined) (compound.recording ??= new Set()).add(recorded);
   return file;
 }
 
@@ -216,13 +221,25 @@ export function openedEntryOf(
 }
 
 /** Before a close. The node that opened the file may have died before it had recorded the name. */
-export async function untilRecorded(compound: Compound, file: ShareFile): Promise<void> {
-  const { paths } = compound.server;
-  if (paths.of(file)?.recorded === undefined) {
-    const { directory, name } = await placeInParent(compound, file);
-    openedEntryOf(compound, directory, name, { fileId: file.fileId });
-  }
-  await paths.of(file)?.recorded;
+export function untilRecorded(compound: Compound, file: ShareFile): Promise<unknown> {
+  const recorded = () => compound.server.paths.of(file)?.recorded;
+  return (
+    recorded() ??
+    afterwards(
+      placeInParent(compound, file).then(({ directory, name }) => {
+        openedEntryOf(compound, directory, name, { fileId: file.fileId });
+        return recorded();
+      }),
+    )
+  );
+}
+
+/** What goes with a change must not turn it into an error. Null: it has failed. */
+export function afterwards<T>(read: Promise<T>): Promise<T | null> {
+  return read.catch((thrown: unknown) => {
+    if (thrown instanceof Unanswered) throw thrown;
+    return null;
+  });
 }
 
 export function placeInParent(

@@ -42,7 +42,9 @@ export interface SessionId {
 const LANE_UNIT = 2 ** 16;
 
 export function readSessionId(reader: XdrReader): SessionId {
-  const [clientId, number, rest] = [reader.u64(), reader.u32(), reader.u32()];
+  const clientId = reader.u64();
+  const number = reader.u32();
+  const rest = reader.u32();
   return { clientId, number, lane: Math.floor(rest / LANE_UNIT), slots: rest % LANE_UNIT };
 }
 
@@ -81,14 +83,25 @@ export interface Stateid {
   readonly lockOwner: number;
 }
 
+/** The two halves of `other` share its middle word. */
 export function readStateid(reader: XdrReader): Stateid {
   const seqid = reader.u32();
-  const other = reader.fixed(2 * KEY_BYTES);
-  return { seqid, open: other.readUIntBE(0, KEY_BYTES), lockOwner: other.readUIntBE(KEY_BYTES, KEY_BYTES) };
+  const high = reader.u32();
+  const middle = reader.u32();
+  return {
+    seqid,
+    open: high * 2 ** 16 + (middle >>> 16),
+    lockOwner: (middle & 0xffff) * 2 ** 32 + reader.u32(),
+  };
 }
 
 export function writeStateid(writer: XdrWriter, { seqid, open, lockOwner }: Stateid): XdrWriter {
-  return writer.u32(seqid).fixed(Buffer.concat([bytesOfKey(open), bytesOfKey(lockOwner)]));
+  const middle = (open % 2 ** 16) * 2 ** 16 + Math.floor(lockOwner / 2 ** 32);
+  return writer
+    .u32(seqid)
+    .u32(Math.floor(open / 2 ** 16))
+    .u32(middle)
+    .u32(lockOwner >>> 0);
 }
 
 /** Special stateids have zeros or ones in both halves. */

@@ -20,13 +20,14 @@ export class Lease {
     this.timer = this.watch();
   }
 
-  /** Stops it until the returned function is called, which renews it. */
-  hold(): () => void {
+  /** Stops it until the matching `renew`. */
+  hold(): void {
     this.holds += 1;
-    return () => {
-      this.holds -= 1;
-      this.renewedMs = this.runtime.clock.monotonicMs();
-    };
+  }
+
+  renew(): void {
+    this.holds -= 1;
+    this.renewedMs = this.runtime.clock.monotonicMs();
   }
 
   end(): void {

@@ -53,13 +53,13 @@ export class Recalls {
   }
 
   isRevoked(key: number): boolean {
-    return this.revoked().some((each) => each.key === key);
+    return this.hasRevoked() && this.revoked().some((each) => each.key === key);
   }
 
   /** For SEQUENCE. A client cannot free a delegation that it never heard of, so it is told only for a while. */
   tellsOfRevoked(): boolean {
     const nowMs = this.parts.runtime.clock.monotonicMs();
-    this.toldMs = this.revoked().length === 0 ? null : (this.toldMs ?? nowMs);
+    this.toldMs = this.hasRevoked() ? (this.toldMs ?? nowMs) : null;
     if (this.toldMs !== null && nowMs - this.toldMs > this.parts.stateMs) {
       this.toldMs = nowMs;
       this.free().catch(() => {});
@@ -72,6 +72,12 @@ export class Recalls {
     for (const { account, id, key } of this.revoked())
       if (key === (only ?? key))
         await account.call({ close: { handle: { persistent: Buffer.from(id, "hex") }, freeRevoked: true } });
+  }
+
+  private hasRevoked(): boolean {
+    for (const { sessionId } of this.accounts)
+      if (this.parts.state().session(sessionId)?.revokedNfsDelegations?.length) return true;
+    return false;
   }
 
   private revoked(): { account: Account; id: string; key: number }[] {

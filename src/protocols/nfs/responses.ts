@@ -26,7 +26,8 @@ export class ResponseQueue {
   ) {}
 
   /** Waits only for this connection's own responses, so neither another client nor a share that hangs can starve it. */
-  reserve(bytes: number): Promise<void> {
+  reserve(bytes: number): Promise<void> | void {
+    if (this.waiting.length === 0 && this.fits(bytes)) return void (this.reservedBytes += bytes);
     return new Promise((go) => {
       this.waiting.push({ bytes, go });
       this.admit();
@@ -38,8 +39,8 @@ export class ResponseQueue {
     this.admit();
   }
 
-  /** Counts a response until `sent` resolves. */
-  async track(bytes: number, sent: Promise<void>): Promise<void> {
+  /** Counts a response until `sent`. */
+  sending(bytes: number): void {
     if (this.unreadBytes === 0) this.progressMs = this.runtime.clock.monotonicMs();
     this.count(bytes);
     this.timer ??= this.watch();
@@ -47,7 +48,9 @@ export class ResponseQueue {
       if (this.all.bytes <= limits.nfsNodeUnreadBytesMax) break;
       oldest.cutOff("the node has too many responses that clients have not read");
     }
-    await sent;
+  }
+
+  sent(bytes: number): void {
     this.progressMs = this.runtime.clock.monotonicMs();
     this.all.queues.delete(this);
     this.count(-bytes);
@@ -67,11 +70,14 @@ export class ResponseQueue {
     else this.all.queues.delete(this);
   }
 
-  private admit(): void {
+  private fits(bytes: number): boolean {
     // Slow links alone must not bring a node to the limit at which it resets connections.
     const bytesMax = this.all.bytes < limits.nfsNodeUnreadBytesMax / 2 ? limits.nfsResponseBytesMax : 0;
-    for (let [next] = this.waiting; next !== undefined; [next] = this.waiting) {
-      if (this.reservedBytes > 0 && this.reservedBytes + next.bytes > bytesMax) return;
+    return this.reservedBytes === 0 || this.reservedBytes + bytes <= bytesMax;
+  }
+
+  private admit(): void {
+    for (let next = this.waiting[0]; next && this.fits(next.bytes); next = this.waiting[0]) {
       this.waiting.shift();
       this.reservedBytes += next.bytes;
       next.go();

@@ -109,16 +109,15 @@ export function nfsProtocol(parts: NfsParts, listener: Listener): Protocol {
 function serve(server: NfsServer, socket: Socket, revision: number): ServerConnection {
   const transport: Transport = {
     localAddress: localAddressOf(socket),
-    send: (pieces) =>
-      new Promise((resolve) => {
-        socket.cork();
-        for (const piece of pieces)
-          socket.write(piece, (error) => {
-            if (!error) doneWith(piece);
-            if (piece === pieces.at(-1)) resolve();
-          });
-        socket.uncork();
-      }),
+    send(pieces, onSent) {
+      if (pieces.length > 1) socket.cork();
+      for (const piece of pieces)
+        socket.write(piece, (error) => {
+          if (!error) doneWith(piece);
+          if (piece === pieces.at(-1)) onSent();
+        });
+      if (pieces.length > 1) socket.uncork();
+    },
     setReading: (reads) => void (reads ? socket.resume() : socket.pause()),
     reset: () =>
       void (socket.writableEnded || socket.destroyed ? socket.destroy() : socket.resetAndDestroy()),

@@ -12,21 +12,23 @@ export type Attempt = "new" | "unknown" | "retry";
 
 /** A slot of a session (RFC 8881, 2.10.6). It runs one compound at a time. */
 export class Slot {
-  private reply: Buffer | null = null;
-  private isBusy = false;
+  isBusy = false;
+  /** In Latin-1: a buffer of its own costs several times as much as a string. */
+  private reply: string | null = null;
   private readonly waiting: (() => void)[] = [];
 
   /** `sequenceId` null: the session was used at another node, so any may come first. */
   constructor(private sequenceId: number | null) {}
 
-  /**
-   * The response to a retry, or else the slot, until `leave`. A retry waits for the first attempt: NFS4ERR_DELAY would cost Linux
-   * 15 s.
-   */
-  async enter(sequenceId: number): Promise<Attempt | Buffer> {
-    while (this.isBusy) await new Promise<void>((resolve) => this.waiting.push(resolve));
+  /** A retry waits for the first attempt: NFS4ERR_DELAY would cost Linux 15 s. Another request may have entered by then. */
+  untilLeft(): Promise<void> {
+    return new Promise((resolve) => this.waiting.push(resolve));
+  }
+
+  /** The response to a retry, or else the slot, until `leave`. The slot must not be busy. */
+  enter(sequenceId: number): Attempt | Buffer {
     const last = this.sequenceId;
-    if (sequenceId === last && this.reply !== null) return this.reply;
+    if (sequenceId === last && this.reply !== null) return Buffer.from(this.reply, "latin1");
     const isInOrder = last === null || sequenceId === last + 1 || (sequenceId === last && last > 0);
     if (!isInOrder) throw new NfsError("SEQ_MISORDERED");
     if (sequenceId === LAST_SEQUENCE_ID) throw new NfsError("BADSESSION");
@@ -35,9 +37,9 @@ export class Slot {
     return last === null ? "unknown" : sequenceId === last ? "retry" : "new";
   }
 
-  leave(reply: Buffer | null): void {
+  leave(reply: string | null): void {
     this.reply = reply;
     this.isBusy = false;
-    for (const wake of this.waiting.splice(0)) wake();
+    while (this.waiting.length > 0) this.waiting.shift()?.();
   }
 }

@@ -27,8 +27,9 @@ export class Turns {
   }
 
   private spend(steps: number): void {
-    if (this.stepsLeft === limits.nfsStepsPerTurnMax) this.scheduler.soon(() => this.nextTurn());
     this.stepsLeft -= Math.max(1, steps);
+    // What is left at the end of a turn is kept for the next one, so few turns need a callback.
+    if (this.stepsLeft <= 0) this.scheduler.soon(() => this.nextTurn());
   }
 
   private nextTurn(): void {

@@ -144,7 +144,7 @@ describe("bad input over NFS", function () {
   it("a client that reads no responses is not served on", async () => {
     let [sent, reads] = [0, true];
     const transport = {
-      send: () => new Promise<void>(() => (sent += 1)),
+      send: () => void (sent += 1),
       setReading: (to: boolean) => void (reads = to),
       reset() {},
     };

@@ -71,9 +71,9 @@ describe("what an NFS client may cost", () => {
         queue.end();
       });
       for (let i = 0; i < 64; i++)
-        void queue.reserve(MIB).then(() => {
+        void Promise.resolve(queue.reserve(MIB)).then(() => {
           seen.responses += 1;
-          return queue.track(MIB, never);
+          queue.sending(MIB);
         });
       await Promise.resolve();
       return seen;

@@ -87,7 +87,8 @@ describe("the lease of an NFS client", () => {
     const lease = new Lease({ clock, scheduler: { after, soon() {} } }, 10_000, () => 0, assert.fail);
     nowMs = 60_000;
     timers.shift()?.();
-    lease.hold()();
+    lease.hold();
+    lease.renew();
     timers.shift()?.();
     assert.equal(timers.length, 1);
   });

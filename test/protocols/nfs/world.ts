@@ -143,11 +143,12 @@ export class NfsWorld extends World {
     );
     let end = () => {};
     const ended = new Promise<void>((resolve) => (end = resolve));
+    const deliver = async (pieces: readonly Uint8Array[]) => {
+      if (read) await Promise.race([read(), ended]);
+      calls.framer.take(Buffer.concat(pieces));
+    };
     const transport = {
-      async send(pieces: readonly Uint8Array[]) {
-        if (read) await Promise.race([read(), ended]);
-        calls.framer.take(Buffer.concat(pieces));
-      },
+      send: (pieces: readonly Uint8Array[], onSent: () => void) => void deliver(pieces).then(onSent),
       setReading() {},
       reset() {
         calls.end();

@@ -195,7 +195,10 @@ export class Office {
     });
     const calls = new Calls();
     const transport = {
-      send: async (pieces: readonly Uint8Array[]) => calls.framer.take(Buffer.concat(pieces)),
+      send(pieces: readonly Uint8Array[], onSent: () => void) {
+        calls.framer.take(Buffer.concat(pieces));
+        queueMicrotask(onSent);
+      },
       setReading() {},
       reset: () => calls.end(),
     };

@@ -16,12 +16,11 @@ import {
 } from "../attributes.js";
 import type { Compound, Operation } from "../compound.js";
 import { isReadOnly, type NfsFile, PSEUDO_ROOT, type ShareFile } from "../filehandles.js";
-import { atPath, directoryOf, infoOf, sizeAndTimesOf, spaceOf, statOf } from "../files.js";
+import { afterwards, atPath, directoryOf, infoOf, sizeAndTimesOf, spaceOf, statOf } from "../files.js";
 import { digestOf } from "../ids.js";
 import { NfsError } from "../wire/status.js";
 import { type XdrReader, XdrWriter } from "../wire/xdr.js";
 import { handleToReturn } from "./delegations.js";
-import { afterwards } from "./names.js";
 import { checkOpenMode } from "./stateids.js";
 
 const ACCESS4_READ = 0x01;
@@ -34,14 +33,11 @@ const ACCESS4_ALL = 0x3f;
 const FILE_DELETE_CHILD = 0x40;
 const EXECUTE_BITS = 0o111;
 
-export async function describe(
-  compound: Compound,
-  file: NfsFile,
-  bits: readonly number[],
-): Promise<Described> {
-  if (file === PSEUDO_ROOT) return { file, info: pseudoRootInfo(compound) };
-  const space = needsSpace(bits) ? await spaceOf(compound, file) : null;
-  return { file, info: await (isSizeAndTimes(bits) ? sizeAndTimesOf : infoOf)(compound, file), space };
+export function describe(compound: Compound, file: NfsFile, bits: readonly number[]): Promise<Described> {
+  if (file === PSEUDO_ROOT) return Promise.resolve({ file, info: pseudoRootInfo(compound) });
+  const withInfo = (space: Described["space"]) =>
+    (isSizeAndTimes(bits) ? sizeAndTimesOf : infoOf)(compound, file).then((info) => ({ file, info, space }));
+  return needsSpace(bits) ? spaceOf(compound, file).then(withInfo) : withInfo(null);
 }
 
 /** Its change attribute follows the list of exports, and is equal at all nodes. */
@@ -53,7 +49,7 @@ function pseudoRootInfo({ exports }: Compound): v1.IFileInfo {
 
 export const getattr: Operation = async (compound, args, result) => {
   const bits = readable(readBitmap(args));
-  const returned = await handleToReturn(compound, args);
+  const returned = handleToReturn(compound, args);
   if (returned !== null) return beforeReturn(compound, returned, bits, result);
   const described = await describe(compound, compound.file, bits);
   const isTracked = described.info.directory && bits.includes(Attribute.change);
@@ -77,7 +73,7 @@ async function beforeReturn(
 
 async function withShownChange(compound: Compound, described: Described): Promise<Described> {
   const { file, info } = described;
-  const directory = file === PSEUDO_ROOT ? null : await directoryOf(compound, file);
+  const directory = file === PSEUDO_ROOT ? null : directoryOf(compound, file);
   if (directory === null) return described;
   const change = await compound.client.directories.read(directory, changeOf(info), compound.began);
   return { ...described, info: { ...info, posix: { ...info.posix, change: fromBigInt(change) } } };
@@ -101,27 +97,20 @@ export const nverify: Operation = async (compound, args) => {
   if (await isSame(compound, args)) throw new NfsError("SAME");
 };
 
-export const accessOf: Operation = async (compound, args, result) => {
+export const accessOf: Operation = (compound, args, result) => {
   const asked = args.u32() & ACCESS4_ALL;
-  const { file } = compound;
-  const granted =
-    file === PSEUDO_ROOT
-      ? ACCESS4_READ | ACCESS4_LOOKUP
-      : grantedBy(
-          await accessTo(compound, file),
-          compound.server.node.aclMode(file.export.share) === "modes",
-        );
-  const barred =
-    file !== PSEUDO_ROOT && isReadOnly(file) ? ACCESS4_MODIFY | ACCESS4_EXTEND | ACCESS4_DELETE : 0;
-  result.u32(asked).u32(asked & granted & ~barred);
-};
-
-async function accessTo(compound: Compound, file: ShareFile): Promise<v1.IStatReply> {
+  const { file, server } = compound;
+  result.u32(asked);
+  if (file === PSEUDO_ROOT) return void result.u32(asked & (ACCESS4_READ | ACCESS4_LOOKUP));
+  const write = (stat: v1.IStatReply) => {
+    const granted = grantedBy(stat, server.node.aclMode(file.export.share) === "modes");
+    const barred = isReadOnly(file) ? ACCESS4_MODIFY | ACCESS4_EXTEND | ACCESS4_DELETE : 0;
+    result.u32(asked & granted & ~barred);
+  };
   const { opened, info } = file;
-  return opened?.maximalAccess && opened.info === info
-    ? opened
-    : statOf(compound, file, { maximalAccess: true });
-}
+  if (opened?.maximalAccess && opened.info === info) return write(opened);
+  return statOf(compound, file, { maximalAccess: true }).then(write);
+};
 
 function grantedBy({ info, maximalAccess }: v1.IStatReply, hasModes: boolean): number {
   const given = (bits: number, granted: number) => ((maximalAccess ?? 0) & bits ? granted : 0);
@@ -150,8 +139,7 @@ export const setattr: Operation = async (compound, args, result) => {
   const stateid = compound.readStateid(args);
   const settings = readSettings(args, compound.server.runtime.clock.wallMs());
   // The stateid counts only for the size.
-  const handle =
-    stateid !== null && settings.size !== undefined && (await compound.handleOf(file, stateid.open));
+  const handle = stateid !== null && settings.size !== undefined && compound.handleOf(file, stateid.open);
   if (handle) file.handle = handle;
   if (settings.bits.length > 0) {
     const { stat } = await compound

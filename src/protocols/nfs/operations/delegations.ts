@@ -57,18 +57,18 @@ export function readDelegation(compound: Compound, args: XdrReader): Stateid {
 }
 
 /** The handle of the delegation that the next operation returns, if it does. */
-export async function handleToReturn(compound: Compound, args: XdrReader): Promise<v1.IHandleId | null> {
-  if (compound.isLast || compound.file === PSEUDO_ROOT) return null;
+export function handleToReturn(compound: Compound, args: XdrReader): v1.IHandleId | null {
+  if (compound.isLast || compound.file === PSEUDO_ROOT || args.peek() !== Op.DELEGRETURN) return null;
   const next = args.ahead();
-  if (next.isAtEnd || next.u32() !== Op.DELEGRETURN) return null;
+  next.u32();
   const { principal, share } = compound.file.export;
-  return (await compound.client.account(principal)).handleOf(share, readStateid(next).open);
+  return compound.client.account(principal).handleOf(share, readStateid(next).open);
 }
 
 export const delegreturn: Operation = async (compound, args) => {
   const file = compound.shareFile("BAD_STATEID");
   const { open } = readDelegation(compound, args);
-  const handle = await compound.handleOf(file, open);
+  const handle = compound.handleOf(file, open);
   compound.server.paths.used(file, undefined);
   await compound.change(file, (send) => send({ close: { handle, briefly: true } }));
   file.handle = undefined;

@@ -26,7 +26,7 @@ export async function through(
   io: Io,
 ) {
   if (stateid === null) return withoutOpen(compound, file, use, io);
-  const handle = await compound.handleOf(file, stateid.open);
+  const handle = compound.handleOf(file, stateid.open);
   try {
     const response = await io(handle);
     file.handle = handle;
@@ -71,7 +71,9 @@ export const read: Operation = async (compound, args, result) => {
   const [stateid, sent] = [compound.readStateid(args), args.u64()];
   const offset = Math.min(Number(sent), Number.MAX_SAFE_INTEGER);
   const wanted = Math.min(args.u32(), limits.pieceBytesMax, Number.MAX_SAFE_INTEGER - offset);
-  const length = await compound.reserve(result, wanted);
+  const length = compound.roomFor(result, wanted);
+  const reserving = compound.reserve(length);
+  if (reserving) await reserving;
   const { read } = await through(compound, file, stateid, OPEN4_SHARE_READ, (handle) =>
     compound.call(file, { read: { handle, offset, length } }),
   );

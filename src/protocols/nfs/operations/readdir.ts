@@ -3,11 +3,10 @@ import { limits } from "../../../wire/limits.js";
 import { changeOf, readable, readBitmap, writeAttributes } from "../attributes.js";
 import type { Compound, Operation } from "../compound.js";
 import { PSEUDO_ROOT, type ShareFile } from "../filehandles.js";
-import { atPath, entryOf, infoOf } from "../files.js";
+import { afterwards, atPath, entryOf, infoOf } from "../files.js";
 import { COOKIE_END, type Directory, FIRST_COOKIE, type Listed, Listing } from "../listings.js";
 import { NfsError } from "../wire/status.js";
 import { describe } from "./attributes.js";
-import { afterwards } from "./names.js";
 
 /** Cookies stay valid, so the verifier is zero. */
 const COOKIE_VERIFIER = 0;
@@ -39,7 +38,8 @@ export const readdir: Operation = async (compound, args, result) => {
   let cookie = Number(sent);
   const { file } = compound;
   const source = file === PSEUDO_ROOT ? exportsOf(compound) : await entriesOf(compound, file, cookie === 0);
-  const bytesMax = await compound.reserve(result, wanted);
+  const bytesMax = compound.roomFor(result, wanted);
+  await compound.reserve(bytesMax);
   const endMax = result.position + bytesMax - TAIL_BYTES;
   const first = result.u64(COOKIE_VERIFIER).position;
   const count = Math.min(PAGE_MAX, Math.ceil(bytesMax / (ENTRY_BYTES + ATTRIBUTE_BYTES * bits.length)));

@@ -38,7 +38,7 @@ async function stateOf(
   { open, lockOwner }: Stateid,
 ): Promise<v1.IHandleStateReply | null> {
   for (const each of compound.exports.all()) {
-    const handle = (await compound.client.account(each.principal)).handleOf(each.share, open);
+    const handle = compound.client.account(each.principal).handleOf(each.share, open);
     const handleState = { handle, lockOwner: lockOwner === 0 ? null : bytesOfKey(lockOwner) };
     try {
       return (await compound.call({ export: each, fileId: "" }, { handleState })).handleState ?? {};

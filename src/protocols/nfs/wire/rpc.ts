@@ -34,8 +34,7 @@ export function recordFramer(onRecord: (record: Buffer) => void): LengthFramer {
   let bytes = 0;
   let isLast = false;
   const end = () => {
-    const [first, ...others] = fragments;
-    const record = first !== undefined && others.length === 0 ? first : Buffer.concat(fragments);
+    const record = fragments.length === 1 ? (fragments[0] as Buffer) : Buffer.concat(fragments);
     fragments = [];
     bytes = 0;
     onRecord(record);
@@ -78,12 +77,18 @@ export interface CallHeader {
 export function readCall(reader: XdrReader): CallHeader {
   const xid = reader.u32();
   if (reader.u32() !== CALL) throw new BadXdr("a message that is no RPC call");
-  const [rpcVersion, program, version, procedure] = [reader.u32(), reader.u32(), reader.u32(), reader.u32()];
-  const credential = credentialOf(reader.u32(), reader.opaque(AUTH_BYTES_MAX));
+  const call = {
+    xid,
+    rpcVersion: reader.u32(),
+    program: reader.u32(),
+    version: reader.u32(),
+    procedure: reader.u32(),
+    credential: credentialOf(reader.u32(), reader.opaque(AUTH_BYTES_MAX)),
+  };
   // The verifier, which neither flavor uses.
   reader.u32();
-  reader.opaque(AUTH_BYTES_MAX);
-  return { xid, rpcVersion, program, version, procedure, credential };
+  reader.skipOpaque(AUTH_BYTES_MAX);
+  return call;
 }
 
 function credentialOf(flavor: number, body: Buffer): Credentials | null {
@@ -91,10 +96,12 @@ function credentialOf(flavor: number, body: Buffer): Credentials | null {
   const reader = new XdrReader(body);
   // The stamp and the machine's name.
   reader.u32();
-  reader.opaque();
-  const [uid, gid, count] = [reader.u32(), reader.u32(), reader.u32()];
+  reader.skipOpaque();
+  const credential = { uid: reader.u32(), gid: reader.u32(), gids: [] as number[] };
+  const count = reader.u32();
   if (count > AUTH_SYS_GIDS_MAX) throw new BadXdr(`a credential with ${count} groups`);
-  return { uid, gid, gids: Array.from({ length: count }, () => reader.u32()) };
+  while (credential.gids.length < count) credential.gids.push(reader.u32());
+  return credential;
 }
 
 export function isReply(record: Buffer): boolean {

@@ -15,6 +15,11 @@ export class XdrReader {
     return this.at === this.bytes.length;
   }
 
+  /** The next word, without moving on. Undefined: there is none. */
+  peek(): number | undefined {
+    return this.at + 4 <= this.bytes.length ? this.bytes.readUInt32BE(this.at) : undefined;
+  }
+
   /** Reads what follows, without moving this reader. */
   ahead(): XdrReader {
     return new XdrReader(this.bytes.subarray(this.at));
@@ -48,6 +53,10 @@ export class XdrReader {
     return this.fixed(this.count(lengthMax));
   }
 
+  skipOpaque(lengthMax = this.bytes.length): void {
+    this.advance(padded(this.count(lengthMax)));
+  }
+
   /** Null: it is not UTF-8. */
   utf8(): string | null {
     const bytes = this.opaque();
@@ -55,7 +64,9 @@ export class XdrReader {
   }
 
   array<T>(lengthMax: number, element: () => T): T[] {
-    return Array.from({ length: this.count(lengthMax) }, element);
+    const elements: T[] = [];
+    for (let left = this.count(lengthMax); left > 0; left--) elements.push(element());
+    return elements;
   }
 
   private count(max: number): number {
@@ -87,7 +98,9 @@ export class XdrWriter {
   }
 
   get length(): number {
-    return this.large.reduce((sum, { data }) => sum + data.length, this.at);
+    let length = this.at;
+    for (const { data } of this.large) length += data.length;
+    return length;
   }
 
   u32(value: number): this {
@@ -98,8 +111,9 @@ export class XdrWriter {
 
   /** A negative one is written as a signed integer. */
   u64(value: bigint | number): this {
+    if (typeof value === "number") return this.u32(Math.floor(value / 2 ** 32) >>> 0).u32(value >>> 0);
     const at = this.advance(8);
-    this.bytes.writeBigUInt64BE(BigInt.asUintN(64, BigInt(value)), at);
+    this.bytes.writeBigUInt64BE(BigInt.asUintN(64, value), at);
     return this;
   }
 
@@ -113,8 +127,7 @@ export class XdrWriter {
     const copied = isLarge ? 0 : data.length;
     const at = this.advance(copied + padded(data.length) - data.length);
     if (!isLarge) this.bytes.set(data, at);
-    this.bytes.fill(0, at + copied, this.at);
-    return this;
+    return this.padFrom(at + copied);
   }
 
   opaque(data: Uint8Array): this {
@@ -122,7 +135,9 @@ export class XdrWriter {
   }
 
   string(text: string): this {
-    return this.opaque(Buffer.from(text));
+    const length = Buffer.byteLength(text);
+    const at = this.u32(length).advance(padded(length));
+    return this.padFrom(at + this.bytes.write(text, at));
   }
 
   patch(position: number, value: number): void {
@@ -142,7 +157,13 @@ export class XdrWriter {
     return copy;
   }
 
+  /** The same as a string. */
+  latin1Since(position: number): string {
+    return this.bytes.toString("latin1", position, this.at);
+  }
+
   pieces(): Uint8Array[] {
+    if (this.large.length === 0) return [this.bytes.subarray(0, this.at)];
     const pieces: Uint8Array[] = [];
     let from = 0;
     for (const { at, data } of this.large) {
@@ -151,6 +172,11 @@ export class XdrWriter {
     }
     if (from < this.at) pieces.push(this.bytes.subarray(from, this.at));
     return pieces;
+  }
+
+  private padFrom(position: number): this {
+    for (let at = position; at < this.at; at++) this.bytes[at] = 0;
+    return this;
   }
 
   private advance(length: number): number {
