@@ -2,6 +2,7 @@ import { type EventEmitter, setMaxListeners } from "node:events";
 import { createSecureContext } from "node:tls";
 import { type Client, connectivityState, credentials, Metadata } from "@grpc/grpc-js";
 import type { ChannelCredentials, ServiceError, VerifyOptions } from "@grpc/grpc-js";
+import { SILENCE, watched } from "../rpc/dial.js";
 import { dialTcp, type TwoWayCall, type TwoWayMethod } from "../rpc/tcp-dial.js";
 import type { Clock } from "../runtime/api.js";
 import type { Watchdog } from "../watchdog/program-watchdog.js";
@@ -43,9 +44,15 @@ const FRAMING_BYTES = 1024;
  * a network is one round trip for each.
  */
 const WINDOW_BYTES = 4 * 1024 * 1024;
+const CHANNEL = {
+  "grpc.use_local_subchannel_pool": 1,
+  "grpc.max_receive_message_length": limits.messageBytesMax + FRAMING_BYTES,
+  "grpc.enable_retries": 0,
+  "grpc-node.flow_control_window": WINDOW_BYTES,
+};
 
 /**
- * Streams for files use the raw TCP transport where nodes offer it. For all else there is one channel per node,
+ * Streams for calls use the raw TCP transport where nodes offer it. For all else there is one channel per node,
  * made and thrown away by us. grpc-js's own balancing and waiting are left out: a channel that once
  * failed backs off for longer than a failover takes, and one that hangs in a connect hangs for 20 s.
  */
@@ -80,22 +87,11 @@ export class GrpcClientNetwork implements ClientNetwork {
     ownConnection = false,
   ): Promise<ClientStream<v1.IFileRequest>> {
     const method = services.FileService["Session"] as Method;
-    const tcp = this.#metadata === undefined ? await this.#tcp(address, timeoutMs, method) : null;
-    if (tcp !== null) {
-      forward(tcp, address, events);
-      return new GrpcStream(tcp, () => tcp.cancel());
-    }
+    const tcp = await this.#tcp(address, timeoutMs, method, events);
+    if (tcp !== null) return tcp;
     if (!ownConnection) return this.#duplex(await this.#ready(address, timeoutMs), address, method, events);
     const key = `${address}#${++this.#lastOwn}`;
-    const client = await this.#ready(address, timeoutMs, key);
-    const stream: ClientStream<v1.IFileRequest> = this.#duplex(client, key, method, {
-      onMessage: (message: v1.IFileResponse) => events.onMessage(message),
-      onClosed: (reason) => {
-        this.#forget(key);
-        events.onClosed(reason);
-      },
-    });
-    return stream;
+    return this.#duplex(await this.#ready(address, timeoutMs, key), key, method, this.#owning(key, events));
   }
 
   async openCoordinatorStream(
@@ -103,8 +99,9 @@ export class GrpcClientNetwork implements ClientNetwork {
     timeoutMs: number,
     events: StreamEvents<v1.ICoordinatorResponse>,
   ): Promise<ClientStream<v1.ICoordinatorRequest>> {
-    const client = await this.#ready(address, timeoutMs);
-    return this.#duplex(client, address, services.Coordinator["Stream"] as Method, events);
+    const method = services.Coordinator["Stream"] as Method;
+    const tcp = await this.#tcp(address, timeoutMs, method, events);
+    return tcp ?? this.#duplex(await this.#ready(address, timeoutMs), address, method, events);
   }
 
   async openHeartbeat(
@@ -123,7 +120,13 @@ export class GrpcClientNetwork implements ClientNetwork {
     request: v1.IWitnessRequest,
     events: StreamEvents<v1.IWitnessNotice>,
   ): ClientStream<never> {
-    return this.#serverStream(address, services.Witness["Register"] as Method, request, events);
+    return this.#serverStream(
+      this.#client(address),
+      address,
+      services.Witness["Register"] as Method,
+      request,
+      events,
+    );
   }
 
   openWatch(
@@ -131,16 +134,37 @@ export class GrpcClientNetwork implements ClientNetwork {
     request: v1.IWatchRequest,
     events: StreamEvents<v1.IWatchResponse>,
   ): ClientStream<never> {
-    return this.#serverStream(address, services.Coordinator["Watch"] as Method, request, events);
+    // No calls share its connection, so only keepalives show that it has gone silent.
+    const client = openChannel(address, this.#security, { ...CHANNEL, ...watched(SILENCE) });
+    const key = `${address}#${++this.#lastOwn}`;
+    this.#clients.set(key, client);
+    return this.#serverStream(
+      client,
+      key,
+      services.Coordinator["Watch"] as Method,
+      request,
+      this.#owning(key, events),
+    );
+  }
+
+  /** The events of a stream that has a channel of its own, which ends with it. */
+  #owning<In>(key: string, events: StreamEvents<In>): StreamEvents<In> {
+    return {
+      onMessage: (message) => events.onMessage(message),
+      onClosed: (reason) => {
+        this.#forget(key);
+        events.onClosed(reason);
+      },
+    };
   }
 
   #serverStream<In>(
+    client: Client,
     address: string,
     method: Method,
     request: object,
     events: StreamEvents<In>,
   ): ClientStream<never> {
-    const client = this.#client(address);
     const call = client.makeServerStreamRequest(
       method.path,
       method.requestSerialize,
@@ -163,7 +187,14 @@ export class GrpcClientNetwork implements ClientNetwork {
     this.#clients.clear();
   }
 
-  async #tcp(address: string, connectMs: number, method: Method): Promise<TwoWayCall<unknown> | null> {
+  /** Null: the stream has to go by gRPC. */
+  async #tcp<Out, In>(
+    address: string,
+    connectMs: number,
+    method: Method,
+    events: StreamEvents<In>,
+  ): Promise<ClientStream<Out> | null> {
+    if (this.#metadata !== undefined) return null;
     const target = { address, connectMs, security: this.#security, signal: this.#closing.signal };
     const call = await dialTcp(target, method).catch((thrown: unknown) => {
       throw this.#failedAt(address, thrown);
@@ -171,7 +202,8 @@ export class GrpcClientNetwork implements ClientNetwork {
     if (call === null) return null;
     this.#tcpCalls.add(call);
     const forget = () => this.#tcpCalls.delete(call);
-    return call.on("end", forget).on("error", forget);
+    forward(call.on("end", forget).on("error", forget), address, events);
+    return new GrpcStream<Out>(call, () => call.cancel());
   }
 
   #client(address: string, key = address): Client {
@@ -181,12 +213,7 @@ export class GrpcClientNetwork implements ClientNetwork {
       if (state === connectivityState.READY || state === connectivityState.IDLE) return known;
       this.#forget(key);
     }
-    const client = openChannel(address, this.#security, {
-      "grpc.use_local_subchannel_pool": 1,
-      "grpc.max_receive_message_length": limits.messageBytesMax + FRAMING_BYTES,
-      "grpc.enable_retries": 0,
-      "grpc-node.flow_control_window": WINDOW_BYTES,
-    });
+    const client = openChannel(address, this.#security, CHANNEL);
     this.#clients.set(key, client);
     return client;
   }

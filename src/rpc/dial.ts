@@ -11,7 +11,7 @@ export const CONNECT_MS = 1_000;
 export const SILENCE = { keepaliveMs: 3_000, timeoutMs: 5_000 };
 
 /** For a channel with a connection of its own, whose silence is noticed. */
-function watched({ keepaliveMs, timeoutMs }: typeof SILENCE): ChannelOptions {
+export function watched({ keepaliveMs, timeoutMs }: typeof SILENCE): ChannelOptions {
   return {
     "grpc.keepalive_time_ms": keepaliveMs,
     "grpc.keepalive_timeout_ms": timeoutMs,
