@@ -4,7 +4,7 @@ import { budgetOf, reserve } from "./budget.js";
 import type { Incoming } from "./member-state.js";
 import { forward, reject } from "./forwarding.js";
 import { overloaded } from "./health.js";
-import { encodeLogRecord, growsState, RecordSpace } from "./log-record.js";
+import { encodeLogRecord, growsState } from "./log-record.js";
 import type { Member } from "./member.js";
 import type { Proposal, ProposalDone } from "./proposals.js";
 import { lackOfSpace } from "./succession.js";
@@ -113,20 +113,11 @@ function encode(
   to: number,
   stamp: number,
 ): Uint8Array[] {
-  const ownTo = Math.min(to, own.length);
-  const othersFrom = Math.max(from, own.length);
-  let bytes = 0;
-  for (let i = from; i < ownTo; i++) bytes += (own[i] as Proposal).command.length;
-  for (let i = othersFrom; i < to; i++) bytes += (others[i - own.length] as Incoming).command.length;
-  const space = new RecordSpace(to - from, bytes);
   const records: Uint8Array[] = [];
-  for (let i = from; i < ownTo; i++) {
-    const { number, command } = own[i] as Proposal;
-    records.push(encodeLogRecord(stamp, raftId, boot, number, command, space));
-  }
-  for (let i = othersFrom; i < to; i++) {
-    const { from: origin, boot: originBoot, number, command } = others[i - own.length] as Incoming;
-    records.push(encodeLogRecord(stamp, origin, originBoot, number, command, space));
+  for (let i = from; i < to; i++) {
+    const other = i < own.length ? undefined : others[i - own.length];
+    const { number, command } = other ?? (own[i] as Proposal);
+    records.push(encodeLogRecord(stamp, other?.from ?? raftId, other?.boot ?? boot, number, command));
   }
   return records;
 }

@@ -27,11 +27,15 @@ export type Kind = (typeof Kind)[keyof typeof Kind];
 export function numberKey(kind: Kind, value: number, then?: number): Uint8Array {
   const key = new Uint8Array(then === undefined ? 9 : 13);
   key[0] = kind;
-  const view = new DataView(key.buffer);
-  view.setUint32(1, Math.floor(value / 4294967296));
-  view.setUint32(5, value >>> 0);
-  if (then !== undefined) view.setUint32(9, then);
+  putUint32(key, 1, Math.floor(value / 4294967296));
+  putUint32(key, 5, value);
+  if (then !== undefined) putUint32(key, 9, then);
   return key;
+}
+
+/** A DataView would move the key out of the JavaScript heap, which costs more than encoding its record does. */
+function putUint32(key: Uint8Array, at: number, value: number): void {
+  for (let i = 0; i < 4; i++) key[at + i] = value >>> (24 - 8 * i);
 }
 
 /** Kind and an id of one-byte characters. */

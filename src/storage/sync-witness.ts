@@ -107,7 +107,7 @@ export function writeWitness(files: Files, directory: string, count: number): vo
 }
 
 function encode(number: number): Buffer {
-  const bytes = Buffer.alloc(BYTES);
+  const bytes = Buffer.allocUnsafe(BYTES);
   writeU64(bytes, number, 4);
   bytes.writeUInt32BE(crc32(bytes.subarray(4)), 0);
   return bytes;

@@ -1,10 +1,10 @@
 import { Entry, EntryKind, Message, MessageKind, NO_ENTRIES } from "../raft/index.js";
+import { entryMemory } from "../wire/entry-memory.js";
 import type { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
 import { fromSnapshotMeta, toSnapshotMeta } from "../wire/snapshot-meta.js";
 
 const KIND_MAX = MessageKind.Durable;
-const NO_BYTES = new Uint8Array(0);
 
 /**
  * The wire form of a core message. Shares entries and their data: neither is ever mutated. All have the same fields, so that the encoder
@@ -89,10 +89,7 @@ function invalidSnapshot(wire: v1.IRaftMessage): string | null {
   return null;
 }
 
-/**
- * The core's form of a message that `invalidMessage` let pass. Entry data is copied into one buffer of exactly its
- * size: a view into the socket's 64 KB chunk would keep the whole chunk alive for as long as the log keeps the entry.
- */
+/** The core's form of a message that `invalidMessage` let pass. */
 export function fromWire(wire: v1.IRaftMessage): Message {
   const message = new Message((wire.kind ?? 0) as MessageKind, wire.from ?? 0, wire.to ?? 0, wire.term ?? 0);
   message.logTerm = wire.logTerm ?? 0;
@@ -104,26 +101,15 @@ export function fromWire(wire: v1.IRaftMessage): Message {
   message.readRequest = wire.readRequest ?? 0;
   message.session = wire.session ?? 0;
   message.forced = wire.forced ?? false;
-  message.entries = wire.entries?.length ? entriesFromWire(wire.entries) : NO_ENTRIES;
+  message.entries = wire.entries?.length ? wire.entries.map(entryFromWire) : NO_ENTRIES;
   message.snapshot = wire.snapshot ? fromSnapshotMeta(wire.snapshot) : null;
   return message;
 }
 
-function entriesFromWire(wires: readonly v1.IRaftEntry[]): Entry[] {
-  let total = 0;
-  for (let i = 0; i < wires.length; i++) total += wires[i]?.data?.length ?? 0;
-  const shared = total === 0 ? NO_BYTES : new Uint8Array(total);
-  const entries: Entry[] = [];
-  let at = 0;
-  for (let i = 0; i < wires.length; i++) {
-    const wire = wires[i] as v1.IRaftEntry;
-    const length = wire.data?.length ?? 0;
-    if (wire.data && length > 0) shared.set(wire.data, at);
-    const data = length === 0 ? NO_BYTES : shared.subarray(at, at + length);
-    at += length;
-    entries.push(new Entry(wire.term ?? 0, wire.index ?? 0, (wire.kind ?? 0) as EntryKind, data));
-  }
-  return entries;
+function entryFromWire({ term, index, kind, data }: v1.IRaftEntry): Entry {
+  const copy = entryMemory(data?.length ?? 0);
+  if (data) copy.set(data);
+  return new Entry(term ?? 0, index ?? 0, (kind ?? 0) as EntryKind, copy);
 }
 
 /** About the bytes of a message on the wire, for batching and bounds. */

@@ -4,13 +4,7 @@ import { ApplyQueue } from "../../src/replica/apply-queue.js";
 import { ClusterTime } from "../../src/replica/cluster-time.js";
 import { ForwardFilter } from "../../src/replica/forward-filter.js";
 import { Ticker } from "../../src/replica/ticker.js";
-import {
-  commandKind,
-  decodeLogRecord,
-  encodeLogRecord,
-  growsState,
-  RecordSpace,
-} from "../../src/replica/log-record.js";
+import { commandKind, decodeLogRecord, encodeLogRecord, growsState } from "../../src/replica/log-record.js";
 import { Entry, EntryKind } from "../../src/raft/index.js";
 import { Prng } from "../../src/testing/sim/prng.js";
 import { v1 } from "../../src/wire/index.js";
@@ -58,20 +52,12 @@ describe("log record", () => {
     }
   });
 
-  it("encodes the records of an append into one space, the largest there are and none beyond it", () => {
-    const commands = [0, 1, 300, 20_000].map((length) => new Uint8Array(length).fill(length));
-    const far = 2 ** 53 - 1;
-    const space = new RecordSpace(
-      commands.length,
-      commands.reduce((sum, command) => sum + command.length, 0),
-    );
-    const records = commands.map((command) => encodeLogRecord(far, 2 ** 32 - 1, far, far, command, space));
-    assert.equal(new Set(records.map((record) => record.buffer)).size, 1);
-    assert.deepEqual(
-      records.map((record) => Buffer.from(decodeLogRecord(record).command)),
-      commands.map((command) => Buffer.from(command)),
-    );
-    assert.throws(() => encodeLogRecord(far, 1, far, far, new Uint8Array(200), space), /fit its space/);
+  it("share memory, and leave each other whole", () => {
+    const commands = Array.from({ length: 300 }, (_, i) => new Uint8Array(20 * i).fill(i));
+    const records = commands.map((command) => encodeLogRecord(1, 1, 1, 1, command));
+    const decoded = records.map((record) => Uint8Array.from(decodeLogRecord(record).command));
+    assert.deepEqual(decoded, commands);
+    assert.ok(new Set(records.slice(0, 20).map(({ buffer }) => buffer)).size <= 2);
   });
 
   it("tells a command's kind from its first bytes", () => {

@@ -90,7 +90,7 @@ describe("raft codec", () => {
       back.entries.map((entry) => Buffer.from(entry.data).toString()),
       ["abc", "de"],
     );
-    assert.equal(back.entries[0]?.data.buffer.byteLength, 5, "one buffer of exactly the size");
+    assert.notEqual(back.entries[0]?.data.buffer, chunk.buffer);
   });
 
   const append = { kind: MessageKind.Append, from: 1, to: 2, term: 5, logTerm: 4, index: 10 };
