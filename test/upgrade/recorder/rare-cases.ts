@@ -166,6 +166,11 @@ describe("rare cases of cluster version 14", () => {
     for (let copies = 0; copies < 2; copies++) world.ok({ endLockProcess: { processId } });
     world.run({ recallLock: recall });
     world.run(acquire("late", { processId }));
+    for (const nowMs of [world.nowMs, world.machine.firstHolderForgottenMs()]) {
+      world.nowMs = nowMs;
+      world.ok({ forgetLockHolders: {} });
+    }
+    world.ok(acquire("late", { processId }));
   });
 
   it("a session without files leaves a node that waits for its fence", () => {
