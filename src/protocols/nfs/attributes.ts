@@ -94,14 +94,10 @@ export function readBitmap(reader: XdrReader): number[] {
 }
 
 export function writeBitmap(writer: XdrWriter, bits: readonly number[]): XdrWriter {
-  let words = 0;
-  for (const bit of bits) words = Math.max(words, (bit >>> 5) + 1);
+  const words = (Math.max(-1, ...bits) >> 5) + 1;
   writer.u32(words);
-  for (let i = 0; i < words; i++) {
-    let word = 0;
-    for (const bit of bits) if (bit >>> 5 === i) word |= 1 << bit;
-    writer.u32(word >>> 0);
-  }
+  for (let i = 0; i < words; i++)
+    writer.u32(bits.reduce((word, bit) => (bit >> 5 === i ? word | (1 << bit) : word), 0) >>> 0);
   return writer;
 }
 

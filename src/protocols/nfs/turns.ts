@@ -18,7 +18,10 @@ export class Turns {
 
   /** A step is an operation, a call of the file node, or about as much work. */
   take(address: string, steps = 1): Promise<void> | void {
-    if (this.stepsLeft > 0) return this.spend(steps);
+    return this.stepsLeft > 0 ? this.spend(steps) : this.queueUp(address, steps);
+  }
+
+  private queueUp(address: string, steps: number): Promise<void> {
     return new Promise((go) => {
       const queue = this.waiting.get(address) ?? [];
       this.waiting.set(address, queue);

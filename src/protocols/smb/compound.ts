@@ -7,7 +7,7 @@ import { handlerOf } from "./commands/index.js";
 import { transformSessionId } from "./crypto/encryption.js";
 import { signMessage, verifySignature } from "./crypto/signing.js";
 import { type Connection, NOT_NEGOTIATED, type Session } from "./model.js";
-import { type Body, type CompoundState, Request } from "./request.js";
+import { type Body, type CompoundState, type Interim, Request } from "./request.js";
 import { Dialect } from "./wire/dialects.js";
 import { MalformedMessage, SmbError, statusName, statusOf } from "./wire/errors.js";
 import {
@@ -36,7 +36,7 @@ import {
   splitCompound,
   writeHeader,
 } from "./wire/header.js";
-import { gap } from "./wire/layout.js";
+import { gap, lengthOf } from "./wire/layout.js";
 import { ErrorContextResponse, ErrorResponse } from "./wire/messages.js";
 import {
   STATUS_ACCESS_DENIED,
@@ -81,6 +81,8 @@ const NEEDS_NO_TREE: ReadonlySet<number> = new Set([
 export class CompoundProcessor {
   /** By MessageId, which is also the AsyncId of a request that has had an interim response. */
   private readonly running = new BusyMap<bigint, Request>();
+  /** One timer serves the late interim responses of all requests, nearly none of which gets one. */
+  private lateTimer: Timer | null = null;
   requestCount = 0;
 
   /** `onSent` is called when responses have been sent. */
@@ -99,33 +101,31 @@ export class CompoundProcessor {
     const packets = splitCompound(encryptedBy?.encryption?.decrypt(message) ?? message);
     this.requestCount += packets.length;
     const response = new CompoundResponse(this.connection, encryptedBy);
-    let compound: CompoundState = {
-      session: null,
-      tree: null,
-      fileId: null,
-      createStatus: STATUS_SUCCESS,
-      found: null,
-    };
-    for (const [i, packet] of packets.entries()) {
+    let previous: CompoundState | undefined;
+    for (const packet of packets) {
       const { header } = packet;
       if (header.Command === SMB2_CANCEL) {
         cancel(this.connection, packet, encryptedBy !== null, this.running);
         continue;
       }
       this.verifySequenceNumber(header);
-      const found = QUERIES.has(header.Command) ? compound.found : null;
-      const request = new Request(this.connection, packet, { ...compound, found }, encryptedBy !== null);
+      const request = new Request(this.connection, packet, inherited(previous, header), encryptedBy !== null);
       const verdict = this.verify(request, packet, encryptedBy);
-      const timer = this.scheduleInterim(request, response, i === packets.length - 1);
+      this.scheduleInterim(request, response, header.NextCommand === 0);
       this.running.set(header.MessageId, request);
       try {
-        const body = await this.handle(request, verdict);
+        let body: Body;
+        try {
+          body = await this.handle(request, verdict);
+        } catch (thrown) {
+          body = this.bodyOfError(request, thrown);
+        }
         response.add(request, Buffer.isBuffer(body) ? [body] : body);
       } finally {
-        timer?.cancel();
+        request.interim?.timer?.cancel();
         this.running.delete(header.MessageId);
       }
-      compound = request.compound;
+      previous = request.compound;
     }
     response.finish();
     this.onSent();
@@ -196,53 +196,71 @@ export class CompoundProcessor {
     return null;
   }
 
-  private scheduleInterim(request: Request, response: CompoundResponse, isLast: boolean): Timer | null {
+  private scheduleInterim(request: Request, response: CompoundResponse, isLast: boolean): void {
     const command = request.header.Command;
-    if (NEVER_ASYNC.has(command)) return null;
-    const sendInterim = () => {
+    if (NEVER_ASYNC.has(command)) return;
+    const { clock, scheduler } = this.connection.server.runtime;
+    const send = () => {
       response.sendInterim(request);
       this.onSent();
     };
-    if (isLast) request.goAsync = sendInterim;
+    const interim: Interim = { send, lateMs: clock.monotonicMs() + LATE_INTERIM_AFTER_MS, timer: null };
+    request.interim = interim;
+    if (isLast) request.goAsync = send;
     // Inside a compound only a CREATE goes asynchronous (MS-SMB2 3.3.5.2.7).
-    const isEarly = command === SMB2_CREATE || (command === SMB2_LOCK && isLast);
-    const { scheduler } = this.connection.server.runtime;
-    const late = scheduler.after(LATE_INTERIM_AFTER_MS, sendInterim);
-    if (!isEarly) return late;
-    let early: Timer | undefined;
-    request.onWait = () => void (early ??= scheduler.after(INTERIM_AFTER_MS, sendInterim));
-    return {
-      cancel() {
-        late.cancel();
-        early?.cancel();
-      },
-    };
+    if (command === SMB2_CREATE || (command === SMB2_LOCK && isLast))
+      request.onWait = () => void (interim.timer ??= scheduler.after(INTERIM_AFTER_MS, send));
+    this.lateTimer ??= scheduler.after(LATE_INTERIM_AFTER_MS, () => this.sendLateInterims());
+  }
+
+  private sendLateInterims(): void {
+    const { clock, scheduler } = this.connection.server.runtime;
+    const pending = () =>
+      this.running.values().flatMap(({ interim, isAsync }) => (isAsync ? [] : (interim ?? [])));
+    for (const { lateMs, send } of pending()) if (lateMs <= clock.monotonicMs()) send();
+    const [oldest] = pending();
+    this.lateTimer = oldest
+      ? scheduler.after(Math.max(0, oldest.lateMs - clock.monotonicMs()), () => this.sendLateInterims())
+      : null;
+  }
+
+  private handle(request: Request, verdict: number): Promise<Body> | Body {
+    const handler = handlerOf(request.header.Command);
+    if (verdict === STATUS_SUCCESS && handler !== undefined) return handler(request);
+    return new Promise((_, reject) => {
+      const fail = () => reject(new SmbError(verdict));
+      // A client that has cancelled a request just before expects that response first, as Windows and Samba send it.
+      if (verdict === STATUS_NETWORK_SESSION_EXPIRED) this.connection.server.runtime.scheduler.soon(fail);
+      else fail();
+    });
   }
 
   /** Returns the body of the response, and leaves its status in the request. */
-  private async handle(request: Request, verdict: number): Promise<Body> {
+  private bodyOfError(request: Request, thrown: unknown): Body {
     const { connection } = this;
-    try {
-      const handler = handlerOf(request.header.Command);
-      // A client that has cancelled a request just before expects that response first, as Windows and Samba send it.
-      if (verdict === STATUS_NETWORK_SESSION_EXPIRED)
-        await new Promise<void>((resolve) => connection.server.runtime.scheduler.soon(resolve));
-      if (verdict !== STATUS_SUCCESS || handler === undefined) throw new SmbError(verdict);
-      return await handler(request);
-    } catch (thrown) {
-      if (thrown instanceof MalformedMessage) throw thrown;
-      request.status = statusOf(thrown);
-      // The end of a session cancels its requests. STATUS_CANCELLED would fail the program's call; with this one its client logs on again.
-      const { session } = request.compound;
-      if (request.status === STATUS_CANCELLED && session !== null && !connection.sessions.has(session.id))
-        request.status = STATUS_USER_SESSION_DELETED;
-      // A session that has moved to another node ends the connection first: no client sees that status.
-      if (request.status === STATUS_INTERNAL_ERROR && !(thrown instanceof SmbError) && !connection.isEnded)
-        connection.server.runtime.log.error({ error: (thrown as Error).stack }, "internal error");
-      if (request.header.Command === SMB2_CREATE) request.compound.createStatus = request.status;
-      return errorResponse(connection, thrown instanceof SmbError ? thrown.data : undefined);
-    }
+    if (thrown instanceof MalformedMessage) throw thrown;
+    request.status = statusOf(thrown);
+    // The end of a session cancels its requests. STATUS_CANCELLED would fail the program's call; with this one its client logs on again.
+    const { session } = request.compound;
+    if (request.status === STATUS_CANCELLED && session !== null && !connection.sessions.has(session.id))
+      request.status = STATUS_USER_SESSION_DELETED;
+    // A session that has moved to another node ends the connection first: no client sees that status.
+    if (request.status === STATUS_INTERNAL_ERROR && !(thrown instanceof SmbError) && !connection.isEnded)
+      connection.server.runtime.log.error({ error: (thrown as Error).stack }, "internal error");
+    if (request.header.Command === SMB2_CREATE) request.compound.createStatus = request.status;
+    return errorResponse(connection, thrown instanceof SmbError ? thrown.data : undefined);
   }
+}
+
+/** What a request starts with. `verify` replaces it unless the request is related. */
+function inherited(previous: CompoundState | undefined, { Command }: Header): CompoundState {
+  return {
+    session: previous?.session ?? null,
+    tree: previous?.tree ?? null,
+    fileId: previous?.fileId ?? null,
+    createStatus: previous?.createStatus ?? STATUS_SUCCESS,
+    found: QUERIES.has(Command) ? (previous?.found ?? null) : null,
+  };
 }
 
 interface Response {
@@ -272,7 +290,7 @@ class CompoundResponse {
     const response = { request, status: request.status, body };
     if (this.isSplit) return this.sendFinal([response]);
     this.ready.push(response);
-    for (const piece of body) this.readyBytes += piece.length;
+    this.readyBytes += lengthOf(body);
   }
 
   /** Called when every request has its response. */
@@ -315,9 +333,11 @@ class CompoundResponse {
   }
 
   private send(responses: readonly Response[]): Uint8Array[] {
-    const message: Uint8Array[] = [];
-    for (const [i, response] of responses.entries())
-      message.push(...this.encode(response, i === 0, i === responses.length - 1));
+    let message: Uint8Array[] = [];
+    for (const response of responses) {
+      const pieces = this.encode(response, message.length === 0, response === responses.at(-1));
+      message = message.length === 0 ? pieces : message.concat(pieces);
+    }
     this.connection.send(this.encryptedBy?.encryption?.encrypt(message) ?? message);
     return message;
   }
@@ -325,7 +345,7 @@ class CompoundResponse {
   private encode({ request, status, body }: Response, isFirst: boolean, isLast: boolean): Uint8Array[] {
     const { connection } = this;
     const { header, compound, isAsync } = request;
-    const length = HEADER + body.reduce((sum, piece) => sum + piece.length, 0);
+    const length = HEADER + lengthOf(body);
     const padding = isLast ? 0 : gap(length);
     const isInterim = status === STATUS_PENDING;
     // An interim response is signed too: clients written in Go, such as rclone, demand it.

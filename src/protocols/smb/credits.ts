@@ -13,7 +13,8 @@ export class Credits {
     const end = first + Math.max(1, charge);
     if (first < this.low || end > this.high) return false;
     for (let id = first; id < end; id++) if (this.used.has(id)) return false;
-    for (let id = first; id < end; id++) this.used.add(id);
+    if (first === this.low) this.low = end;
+    else for (let id = first; id < end; id++) this.used.add(id);
     while (this.used.delete(this.low)) this.low += 1;
     return true;
   }

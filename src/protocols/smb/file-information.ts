@@ -47,13 +47,19 @@ export function fileInformation(info: v1.IFileInfo | null | undefined): FileInfo
   };
 }
 
+/** A double holds this many digits of base 36. */
+const EXACT_DIGITS = 10;
+
 /** The inode number, which is the start of a file's id, in base 36. Cluster file systems use all 64 bits, so it must not pass through a double. */
 function indexNumberOf(fileId: string): bigint {
-  const [, sign, digits = ""] = /^(-?)([0-9a-z]*)/i.exec(fileId) ?? [];
+  const digits = /^-?([0-9a-z]*)/i.exec(fileId)?.[1] ?? "";
   let inode = 0n;
-  for (const digit of digits) inode = inode * 36n + BigInt(Number.parseInt(digit, 36));
+  for (let at = 0; at < digits.length; at += EXACT_DIGITS) {
+    const some = digits.slice(at, at + EXACT_DIGITS);
+    inode = inode * BigInt(36 ** some.length) + BigInt(Number.parseInt(some, 36));
+  }
   // Node.js reports an inode number from 2^63 on as a negative one.
-  return BigInt.asUintN(64, sign === "-" ? -inode : inode);
+  return BigInt.asUintN(64, fileId.startsWith("-") ? -inode : inode);
 }
 
 /** By the name of a configured share. Windows and Linux ask for it with every create. */

@@ -229,7 +229,7 @@ export interface Open {
   readonly leaseVersion: number;
   cursor: Cursor | null;
   /** The last QUERY_DIRECTORY. They run one at a time, and CLOSE waits for them. */
-  listed: Promise<unknown>;
+  listed: Promise<unknown> | null;
   /** As FileModeInformation reports it. */
   mode: number;
   /** CurrentByteOffset. */

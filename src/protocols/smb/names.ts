@@ -38,6 +38,7 @@ export function encodeName(name: string): string {
 }
 
 export function decodeName(wireName: string): string {
+  if (wireName.search(TO_DECODE) < 0) return wireName;
   const name = wireName.replace(TO_DECODE, (found) => {
     if (found.length > 1) return found.slice(1);
     const code = found.charCodeAt(0);

@@ -1,4 +1,5 @@
 import type { Ingress } from "../../access/exposure.js";
+import type { Timer } from "../../runtime/api.js";
 import type { v1 } from "../../wire/index.js";
 import type { CallOptions, Cancellation } from "../caller.js";
 import { creditChargeOf } from "./credits.js";
@@ -43,6 +44,19 @@ export type Body = Buffer | readonly [Buffer, ...Uint8Array[]];
 /** Returns the body of the response, or throws an SmbError or the file node's HoldfastError. */
 export type Handler = (request: Request) => Promise<Body> | Body;
 
+/** The interim response that a request may get. */
+export interface Interim {
+  readonly send: () => void;
+  /** When it is sent at the latest, on the monotonic clock. */
+  readonly lateMs: number;
+  /** Sends it earlier, once the request waits for another client. */
+  timer: Timer | null;
+}
+
+function mayNotGoAsync(): never {
+  throw new SmbError(STATUS_INTERNAL_ERROR);
+}
+
 /** A request in flight (MS-SMB2 3.3.1.13). */
 export class Request implements Cancellation {
   readonly header: Header;
@@ -56,9 +70,8 @@ export class Request implements Cancellation {
   /** Called when the response has been sent, with its bytes. */
   onResponse: ((response: readonly Uint8Array[]) => void) | null = null;
   /** Sends the interim response now, before an unbounded wait. Only the last request of a compound may (MS-SMB2 3.3.5.2.7). */
-  goAsync: () => void = () => {
-    throw new SmbError(STATUS_INTERNAL_ERROR);
-  };
+  goAsync: () => void = mayNotGoAsync;
+  interim: Interim | null = null;
   /** Called when it begins to wait for another client. */
   onWait: (() => void) | undefined;
   /** It has had an interim response. */

@@ -17,7 +17,20 @@ export async function resolvePath(request: Request, name: string, timewarp?: Buf
   const features = request.connection.server.node.featuresOf(request.tree.share?.name ?? "");
   const { file, stream } = features.streams ? splitStream(name) : { file: name, stream: "" };
   const root = timewarp === undefined ? "" : snapshotOf(timewarp, features.snapshots !== undefined);
-  const path = await resolveBelow(request, root, file);
+  let path = root;
+  let spelled = root;
+  for (const component of checkedComponentsOf(file)) {
+    // The file node has paths with these names, which SMB reaches in its own ways.
+    if (component === STREAMS || component === SNAPSHOTS) throw new SmbError(STATUS_OBJECT_NAME_INVALID);
+    let child = component;
+    if (decodeName(component) !== component) {
+      // In its stored case, or each lookup below would match all of it again.
+      if (spelled !== "") spelled = (await statPath(request, spelled))?.path ?? spelled;
+      child = baseName(await resolveChild(request, spelled, component));
+    }
+    path = childOf(path, child);
+    spelled = childOf(spelled, child);
+  }
   if (stream !== "" && path === root) throw new SmbError(STATUS_OBJECT_NAME_NOT_FOUND);
   return streamPath(path, stream);
 }
@@ -31,25 +44,12 @@ function snapshotOf(timewarp: Buffer, hasSnapshots: boolean): string {
 
 const LAST_MS = Date.UTC(9999, 11, 31);
 
-async function resolveBelow(request: Request, root: string, name: string): Promise<string> {
+function checkedComponentsOf(name: string): string[] {
   // No character takes less than a byte on the storage; an escaped one takes two here and three there.
   if (name.length > 2 * limits.pathBytesMax) throw new SmbError(STATUS_OBJECT_NAME_INVALID);
   const components = componentsOf(name);
   if (components.length > limits.pathDepthMax) throw new SmbError(STATUS_OBJECT_NAME_INVALID);
-  let path = root;
-  let spelled = root;
-  for (const component of components) {
-    // The file node has paths with these names, which SMB reaches in its own ways.
-    if (component === STREAMS || component === SNAPSHOTS) throw new SmbError(STATUS_OBJECT_NAME_INVALID);
-    let child = component;
-    if (decodeName(component) !== component) {
-      // In its stored case, or each lookup below would match all of it again.
-      if (spelled !== "") spelled = (await statPath(request, spelled))?.path ?? spelled;
-      child = baseName(await resolveChild(request, spelled, component));
-    }
-    [path, spelled] = [childOf(path, child), childOf(spelled, child)];
-  }
-  return path;
+  return components;
 }
 
 /** The path of what a client calls `component` in a directory. */

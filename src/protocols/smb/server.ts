@@ -8,7 +8,8 @@ import { ListenPause } from "../listen-pause.js";
 import { requestsFor, Turns } from "../turns.js";
 import { ServerConnection } from "./connection.js";
 import { Clients, DisconnectedOpens, type SmbServer, type Transport } from "./model.js";
-import { frameOf, Framer } from "./wire/frames.js";
+import { framed, frameOf, Framer } from "./wire/frames.js";
+import { lengthOf } from "./wire/layout.js";
 
 /** TCP keepalive probes begin after this much silence. */
 const KEEP_ALIVE_MS = 10_000;
@@ -80,11 +81,10 @@ function serve(server: SmbServer, socket: Socket): ServerConnection {
     localAddress: socket.localAddress ?? "",
     unsent: () => socket.writableLength,
     send(message: readonly Uint8Array[]) {
-      const head = frameOf(message);
       // One write is cheaper than a few, up to where copying costs more.
-      if (head.readUInt32BE() <= COPIED_MAX) return void socket.write(Buffer.concat([head, ...message]));
+      if (lengthOf(message) <= COPIED_MAX) return void socket.write(framed(message));
       socket.cork();
-      for (const piece of [head, ...message])
+      for (const piece of [frameOf(message), ...message])
         socket.write(
           piece,
           piece.length < limits.pieceBytesMax ? undefined : (error) => error ?? doneWith(piece),

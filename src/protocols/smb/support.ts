@@ -277,7 +277,7 @@ export function admitFlags(field: (typeof FLAGS)[keyof typeof FLAGS], flags: num
 
 /** False: it is ignored. Throws the status of a value that is rejected. */
 export function admit<V>(field: Field<V>, value: V): boolean {
-  if (Object.values(field.honoured).includes(value)) return true;
+  for (const name in field.honoured) if (field.honoured[name] === value) return true;
   reject(field.others.find(([, values]) => Object.values(values).includes(value))?.[0] ?? field.rest);
   return false;
 }

@@ -134,6 +134,28 @@ describe("SMB: interim responses", () => {
     assert.deepEqual(messagesTo(ben), [`${SMB2_CREATE} ${SMB2_CLOSE}`]);
   });
 
+  it("are sent for each slow request of a connection at its own time", async () => {
+    const world = new SmbWorld();
+    const anna = await client(await world.server());
+    const [a, b] = [
+      await anna.create("a", { access: MAY_DELETE }),
+      await anna.create("b", { access: MAY_DELETE }),
+    ];
+    world.commitMs = 3 * LATE_INTERIM_AFTER_MS;
+    for (const [i, { file }] of [a, b].entries()) {
+      world.time.advance(1_000);
+      void anna.ask(renameRequest(file, `new ${i}`));
+      await quiet();
+    }
+    messagesTo(anna);
+    for (const afterMs of [LATE_INTERIM_AFTER_MS - 1_000, 1_000]) {
+      world.time.advance(afterMs - 1);
+      assert.deepEqual(messagesTo(anna), []);
+      world.time.advance(1);
+      assert.deepEqual(messagesTo(anna), [`${SMB2_SET_INFO}?`]);
+    }
+  });
+
   it("are sent for another request inside a compound only when it takes very long", async () => {
     const world = new SmbWorld();
     const anna = await client(await world.server());

@@ -91,6 +91,7 @@ export class XdrWriter {
   private at = 0;
   /** File data, which is sent from where it is. */
   private large: { readonly at: number; readonly data: Uint8Array }[] = [];
+  private largeBytes = 0;
 
   /** For `patch`, `cut` and `since`. */
   get position(): number {
@@ -98,9 +99,7 @@ export class XdrWriter {
   }
 
   get length(): number {
-    let length = this.at;
-    for (const { data } of this.large) length += data.length;
-    return length;
+    return this.at + this.largeBytes;
   }
 
   u32(value: number): this {
@@ -125,6 +124,7 @@ export class XdrWriter {
     const isLarge = data.length > COPIED_MAX;
     if (isLarge) this.large.push({ at: this.at, data });
     const copied = isLarge ? 0 : data.length;
+    this.largeBytes += data.length - copied;
     const at = this.advance(copied + padded(data.length) - data.length);
     if (!isLarge) this.bytes.set(data, at);
     return this.padFrom(at + copied);
@@ -148,6 +148,7 @@ export class XdrWriter {
   cut(position: number): void {
     this.at = position;
     this.large = this.large.filter(({ at }) => at <= position);
+    this.largeBytes = this.large.reduce((sum, { data }) => sum + data.length, 0);
   }
 
   /** A copy of what was written after `position`. It must have no file data. */

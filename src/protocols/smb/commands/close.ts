@@ -10,7 +10,7 @@ import { admitFlags, FLAGS } from "../support.js";
 export async function close(request: Request): Promise<Body> {
   const { Flags, FileId } = CloseRequest.read(request.body);
   const open = request.open(FileId);
-  await open.listed;
+  if (open.listed !== null) await open.listed;
   const wantsAttributes = (admitFlags(FLAGS.close, Flags) & SMB2_CLOSE_FLAG_POSTQUERY_ATTRIB) !== 0;
   const info = await closeOpen(request, open, !wantsAttributes);
   return CloseResponse.write(wantsAttributes && info !== null ? { Flags, ...fileInformation(info) } : {});

@@ -125,7 +125,7 @@ export async function create(request: Request): Promise<Body> {
     withoutIndexStreams(name),
     contexts.all.get(SMB2_CREATE_TIMEWARP_TOKEN),
   );
-  const CreateOptions = withTypeOfName(name, fields.CreateOptions);
+  const CreateOptions = (fields.CreateOptions = withTypeOfName(name, fields.CreateOptions));
   // A backslash at the end suits a directory alone (MS-FSA 2.1.5.1).
   if (name.endsWith("\\") && (CreateOptions & FILE_DIRECTORY_FILE) === 0) {
     if (CreateOptions & FILE_NON_DIRECTORY_FILE) throw new SmbError(STATUS_OBJECT_NAME_INVALID);
@@ -133,7 +133,7 @@ export async function create(request: Request): Promise<Body> {
     if (info === null ? fields.CreateDisposition !== FILE_OPEN : !info.directory)
       throw new SmbError(STATUS_OBJECT_NAME_INVALID);
   }
-  return openFile(request, { ...fields, CreateOptions }, path, contexts);
+  return openFile(request, fields, path, contexts);
 }
 
 /** A name's stream type says whether it is that of a file or a directory. */
@@ -175,7 +175,7 @@ function validate(request: Request, fields: CreateFields, contexts: CreateContex
   for (const name of contexts.all.keys()) admit(CREATE_CONTEXTS, name);
 }
 
-async function openFile(
+function openFile(
   request: Request,
   fields: CreateFields,
   path: string,
@@ -217,11 +217,13 @@ async function openFile(
   deferBreaks(request, lease);
   // CreateGuid identifies a replay. With a request id of its own it would be another create.
   const call = () => request.call({ open }, { once: !replay, waits: true, replay });
-  const { reply, gone } = await whileOthersReconnect(request, call).then(
-    (response) => ({ reply: response.open ?? {}, gone: null }),
-    (error: unknown) => replayedCreate(request, open, error),
+  const respondWith = (reply: v1.IOpenReply, gone: Open["gone"]) =>
+    opened(request, reply, { lease, contexts, desiredAccess: DesiredAccess, gone });
+  return whileOthersReconnect(request, call).then(
+    (response) => respondWith(response.open ?? {}, null),
+    (error: unknown) =>
+      replayedCreate(request, open, error).then(({ reply, gone }) => respondWith(reply, gone)),
   );
-  return opened(request, reply, { lease, contexts, desiredAccess: DesiredAccess, gone });
 }
 
 /** Clients of one node notice its failure up to an echo interval apart, and Linux waits 3 s after a refused connection. */
@@ -262,9 +264,12 @@ async function reconnect(
   // FileId, CreateGuid, lease key and user identify a persistent handle; its file may have been renamed since.
   const path = persistent ? "" : await pathToCompare(request, name);
   deferBreaks(request, lease);
-  const wanted = { handleId: persistentOf(fileId), createGuid, byId: createGuid === null, persistent, lease };
+  const handleId = persistentOf(fileId);
+  const byId = createGuid === null;
   const { open } = await request.call(
-    { reconnect: { path, ignoreCase: true, unrecorded: true, ...wanted } },
+    {
+      reconnect: { path, ignoreCase: true, unrecorded: true, handleId, createGuid, byId, persistent, lease },
+    },
     { once: true, replay: false },
   );
   return opened(request, open ?? {}, { lease, contexts, desiredAccess: 0, gone: null });
@@ -398,7 +403,7 @@ function newOpen(session: Session, tree: Tree, id: Buffer): Open {
     leaseKey: "",
     leaseVersion: 2,
     cursor: null,
-    listed: Promise.resolve(),
+    listed: null,
     mode: 0,
     position: 0n,
     stickyWriteTime: null,
@@ -423,7 +428,7 @@ function respond(
     CreateContextsLength: list.length,
     ...fields,
   });
-  return Buffer.concat([head, list]);
+  return [head, list];
 }
 
 /** No handle records FILE_DELETE_CHILD: it counts when a child is opened. On a share with ACLs it is reported as they grant it. */

@@ -63,7 +63,7 @@ export function queryDirectory(request: Request): Promise<Body> {
   const flags = admitFlags(FLAGS.queryDirectory, fields.Flags);
   const pattern = part(request.message, fields.FileNameOffset, fields.FileNameLength).toString("utf16le");
   if (pattern.length > PATTERN_LENGTH_MAX) throw new SmbError(STATUS_OBJECT_NAME_INVALID);
-  const response = open.listed.then(() => {
+  const response = Promise.resolve(open.listed).then(() => {
     const cursor = cursorOf(open, pattern, flags);
     const maxOutput = Math.min(fields.OutputBufferLength, limits.chunkBytesMax);
     const page = new Page(layout, maxOutput, (flags & SMB2_RETURN_SINGLE_ENTRY) !== 0);

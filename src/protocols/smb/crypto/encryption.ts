@@ -2,6 +2,7 @@ import { type CipherCCMTypes, createCipheriv, createDecipheriv } from "node:cryp
 import { doneWith } from "../../../wire/piece.js";
 import { MalformedMessage } from "../wire/errors.js";
 import { ProtocolId } from "../wire/header.js";
+import { lengthOf } from "../wire/layout.js";
 import { SMB2_TRANSFORM_HEADER } from "../wire/messages.js";
 import type { SessionKeys } from "./keys.js";
 
@@ -34,7 +35,7 @@ export const CIPHERS = new Map<number, Cipher>([
 export function transformSessionId(message: Buffer): bigint {
   if (message.length < SMB2_TRANSFORM_HEADER.length)
     throw new MalformedMessage("an encrypted message is too short");
-  return SMB2_TRANSFORM_HEADER.read(message).SessionId;
+  return SMB2_TRANSFORM_HEADER.fields.SessionId.read(message);
 }
 
 /** Encrypts (MS-SMB2 3.1.4.3) and decrypts the messages of a session. */
@@ -50,8 +51,8 @@ export class Encryption {
 
   /** The buffer of a large piece is reused afterwards. */
   encrypt(pieces: readonly Uint8Array[]): Buffer[] {
-    const length = pieces.reduce((sum, piece) => sum + piece.length, 0);
-    const nonce = Buffer.alloc(16);
+    const length = lengthOf(pieces);
+    const nonce = Buffer.allocUnsafe(16).fill(0);
     nonce.writeBigUInt64LE(++this.sent);
     const head = SMB2_TRANSFORM_HEADER.write({
       ProtocolId: ProtocolId.TRANSFORM,

@@ -31,10 +31,12 @@ export function signMessage(pieces: readonly [Buffer, ...Uint8Array[]], sign: Si
   pieces[0].set(sign(pieces), SIGNATURE_AT);
 }
 
+const given = Buffer.allocUnsafeSlow(SIGNATURE);
+
 /** MS-SMB2 3.1.5.1 */
 export function verifySignature(bytes: Buffer, sign: Signer): boolean {
   const field = bytes.subarray(SIGNATURE_AT, SIGNATURE_AT + SIGNATURE);
-  const given = Buffer.from(field);
+  given.set(field);
   field.fill(0);
   const right = sign([bytes]);
   // The preauthentication integrity hash covers the signature.

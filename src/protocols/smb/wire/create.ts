@@ -170,13 +170,15 @@ export function readContexts(list: Buffer): Map<string, Buffer> {
 export function writeContexts(contexts: readonly CreateContext[]): Buffer {
   return chained(
     contexts.map(([name, data]) => {
-      const head = SMB2_CREATE_CONTEXT.write({
-        NameOffset: 16,
-        NameLength: name.length,
-        DataOffset: 16 + name.length + gap(name.length),
-        DataLength: data.length,
-      });
-      return Buffer.concat([head, Buffer.from(name, "latin1"), Buffer.alloc(gap(name.length)), data]);
+      const NameOffset = SMB2_CREATE_CONTEXT.length;
+      const DataOffset = NameOffset + name.length + gap(name.length);
+      const context = SMB2_CREATE_CONTEXT.write(
+        { NameOffset, NameLength: name.length, DataOffset, DataLength: data.length },
+        DataOffset - NameOffset + data.length,
+      );
+      context.write(name, NameOffset, "latin1");
+      context.set(data, DataOffset);
+      return context;
     }),
   );
 }

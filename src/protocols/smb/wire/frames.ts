@@ -1,6 +1,7 @@
 import { limits } from "../../../wire/limits.js";
 import { LengthFramer } from "../../framer.js";
 import { MalformedMessage } from "./errors.js";
+import { lengthOf } from "./layout.js";
 
 /** The Direct TCP transport header (MS-SMB2 2.1): a zero, and the length in three bytes. */
 const HEAD = 4;
@@ -21,7 +22,18 @@ function checkedLength(length: number): number {
 
 /** The transport header for a message. */
 export function frameOf(message: readonly Uint8Array[]): Buffer {
-  const head = Buffer.alloc(HEAD);
-  head.writeUInt32BE(message.reduce((sum, piece) => sum + piece.length, 0));
+  const head = Buffer.allocUnsafe(HEAD);
+  head.writeUInt32BE(lengthOf(message));
   return head;
+}
+
+/** The message behind its transport header, in one buffer. */
+export function framed(message: readonly Uint8Array[]): Buffer {
+  const frame = Buffer.allocUnsafe(HEAD + lengthOf(message));
+  let at = frame.writeUInt32BE(frame.length - HEAD);
+  for (const piece of message) {
+    frame.set(piece, at);
+    at += piece.length;
+  }
+  return frame;
 }

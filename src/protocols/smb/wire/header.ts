@@ -128,7 +128,7 @@ export const COMPOUND_MAX = 128;
 export function splitCompound(message: Buffer): Packet[] {
   const packets: Packet[] = [];
   for (let at = 0; ; ) {
-    const rest = message.subarray(at);
+    const rest = at === 0 ? message : message.subarray(at);
     const header = readHeader(rest);
     const { NextCommand, StructureSize } = header;
     const length = NextCommand === 0 ? rest.length : NextCommand;

@@ -38,7 +38,7 @@ export const u64 = (at: number): Field<bigint> => ({
 export const bytes = (at: number, length: number): Field<Buffer> => ({
   end: at + length,
   read: (from) => from.subarray(at, at + length),
-  write: (to, value) => void value.copy(to, at, 0, length),
+  write: (to, value) => to.set(value.length > length ? value.subarray(0, length) : value, at),
 });
 
 /** A structure whose fields stand at fixed offsets. */
@@ -87,11 +87,13 @@ export function body<F extends Fields>(size: number, fields: F): Layout<F> {
   return new Layout(size - (size % 2), fields, size);
 }
 
+const NOTHING = Buffer.alloc(0);
+
 /** What offset and length in a message point to. Throws STATUS_INVALID_PARAMETER where that lies outside. */
 export function part(message: Buffer, offset: number, length: number): Buffer {
-  if (length === 0) return message.subarray(0, 0);
+  if (length === 0) return NOTHING;
   if (offset + length > message.length) throw new SmbError(STATUS_INVALID_PARAMETER);
-  return message.subarray(offset, offset + length);
+  return length === message.length ? message : message.subarray(offset, offset + length);
 }
 
 /** The padding up to the next multiple of `unit`. */
@@ -99,15 +101,23 @@ export function gap(length: number, unit = 8): number {
   return -length & (unit - 1);
 }
 
+const addLength = (sum: number, piece: Uint8Array) => sum + piece.length;
+
+export function lengthOf(pieces: readonly Uint8Array[]): number {
+  return pieces.reduce(addLength, 0);
+}
+
 /** A list of 8-byte aligned entries that begin with NextEntryOffset, which is set here. */
 export function chained(pieces: readonly Buffer[]): Buffer {
-  const padded = pieces.map((piece, i) => {
-    const last = i === pieces.length - 1;
-    const whole = last ? piece : Buffer.concat([piece, Buffer.alloc(gap(piece.length))]);
-    whole.writeUInt32LE(last ? 0 : whole.length, 0);
-    return whole;
-  });
-  return Buffer.concat(padded);
+  const list = Buffer.allocUnsafe(pieces.reduce((end, { length }) => end + gap(end) + length, 0)).fill(0);
+  let at = 0;
+  for (const piece of pieces) {
+    const step = piece.length + gap(piece.length);
+    list.set(piece, at);
+    list.writeUInt32LE(at + step < list.length ? step : 0, at);
+    at += step;
+  }
+  return list;
 }
 
 export function utf16(text: string): Buffer {
