@@ -35,8 +35,12 @@ export async function addHost(given: CliContext, word: string, options: AddHostO
   const context = { ...all, endpoints, out() {} };
   const { members } = await askAny(context, "ListMembers", {});
   const grpc = endpoint(wanted.address, before.ports.grpc);
+  // A learner that the plan has may have run, and its id cannot go to a new disk.
+  const isReplaced = (raftId: number) =>
+    options.replace === wanted.name && before.hosts.some((each) => each.raftId === raftId);
   const added = members.find(
-    (each) => each.name === wanted.name && each.grpcAddress === grpc && each.learner,
+    (each) =>
+      each.name === wanted.name && each.grpcAddress === grpc && each.learner && !isReplaced(each.raftId),
   );
   const old = members.find((each) => each !== added && each.name === options.replace);
   const isKnown = old ?? added ?? before.hosts.find(({ name }) => name === options.replace);
