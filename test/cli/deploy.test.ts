@@ -10,7 +10,6 @@ import type { InstallPreview } from "../../src/cli/deploy/install.js";
 import { clusterUidOf, requireListed } from "../../src/cli/deploy/identity.js";
 import { keepalivedConf, withPeersOf } from "../../src/cli/deploy/keepalived.js";
 import { type Plan, type PlannedHost, STANDARD_PORTS } from "../../src/cli/deploy/plan.js";
-import { hasRemovedSetting } from "../../src/cli/deploy/removed-settings.js";
 import { needsRestart } from "../../src/cli/deploy/restart.js";
 import { CephAdmin } from "../../src/cli/deploy/rollout/ceph-admin.js";
 import { deploy } from "../../src/cli/deploy/rollout/deploy.js";
@@ -53,7 +52,7 @@ const RUNNING: Facts = {
   user: "holdfast",
   isRunning: true,
   config: null,
-  hasRemovedSetting: false,
+  configProblem: "",
   ca: "ours",
   hasData: true,
   blockers: [],
@@ -223,6 +222,10 @@ describe("the plan of holdfast deploy", () => {
       { build: OLD, blockers: ["process 7 (holdfast lock)"] },
       /on n1, process 7 .* blocks its upgrade/,
     );
+    const configProblem = 'nfs.delegations is "all"';
+    rejects({ build: OLD, configProblem }, /n1 would not start with Holdfast 0.10.0\+bbbb: nfs.delegations/);
+    for (const facts of [{ configProblem }, { build: OLD, configProblem, isRunning: false }])
+      assert.doesNotThrow(() => visitsOf(PLAN, [target(1, facts)], NEW));
     rejects({ ...EMPTY, architecture: "" }, /n1 has no apt/);
     rejects({ missing: ["curl"], architecture: "" }, /n1 lacks curl/);
     rejects(EMPTY, /no line for \/srv\/holdfast in \/etc\/fstab/, { ...PLAN, storage: "gluster" });
@@ -381,24 +384,6 @@ describe("the cluster of a directory", () => {
     check(EMPTY, { newCluster: true });
     check(EMPTY, {}, "");
     check({ ca: "theirs" }, { replaceCa: true });
-  });
-
-  it("is not upgraded while a running node has a setting that this release rejects", () => {
-    const fileWith = (delegations: string) => ({
-      ...configOf(PLAN, hostAt(1)),
-      nfs: { listen: "192.0.2.1:2049", delegations },
-    });
-    const factsWith = (value: string) => ({
-      hasRemovedSetting: hasRemovedSetting(stringify(fileWith(value))),
-    });
-    assert.throws(
-      () => checkConfig(fileWith("all"), ETC),
-      /nfs\.delegations is "all": it must be one of none, read/,
-    );
-    assert.throws(() => check(factsWith("all")), /configuration of n1, n2, n3 has nfs\.delegations: all/);
-    check(factsWith("read"));
-    check({ ...factsWith("all"), isRunning: false });
-    assert.deepEqual(["", "nfs: [", "nfs:"].filter(hasRemovedSetting), []);
   });
 
   it("has no member that the file lacks, also while no node responds", () => {

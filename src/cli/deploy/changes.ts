@@ -139,7 +139,11 @@ export const systemctl = (...words: string[]): Change => ({
   apply: () => void run(["systemctl", ...words]),
 });
 
-export const isActive = (unit: string): boolean => attempt(["systemctl", "is-active", "--quiet", unit]).ok;
+/** A service that keeps restarting is `activating` between its runs, and counts as active throughout. */
+export function isActive(unit: string): boolean {
+  const { ok, stdout } = attempt(["systemctl", "is-active", unit]);
+  return ok || stdout.trim() === "activating";
+}
 
 export const isEnabled = (unit: string): boolean => attempt(["systemctl", "is-enabled", "--quiet", unit]).ok;
 

@@ -123,6 +123,7 @@ export async function install(context: CliContext, path: string, options: Instal
   const isStale =
     writes(unitFile(NODE_UNIT)) ||
     (writes(CONFIG) && needsRestart(contentOf(CONFIG), bundle.read("node.yaml")));
+  const isLooping = isRunning && restartsOfNode() > 0 && (await roleOf(context, config)) === "";
   const mustPromote = config.cluster.join && (!isRunning || (await roleOf(context, config)) === "learner");
   // A restart would move the virtual IP.
   const ofKeepalived =
@@ -150,8 +151,8 @@ export async function install(context: CliContext, path: string, options: Instal
     ...(isRunning ? [] : [checkHost(context, account)]),
     ...(isKeepalivedFirst ? ofKeepalived : []),
     ...service(WATCHDOG_UNIT, writes(unitFile(WATCHDOG_UNIT))),
-    ...service(NODE_UNIT, isStale),
-    ...(isRunning && !isStale ? [] : [awaitNode(context, config)]),
+    ...service(NODE_UNIT, isStale).map((change) => withJournal(context, change)),
+    ...(isRunning && !isStale && !isLooping ? [] : [awaitNode(context, config)]),
     ...(mustPromote ? [promote(context, config)] : []),
     ...(isKeepalivedFirst ? [] : ofKeepalived),
     ...backupTimer(config, site, writes),
@@ -286,24 +287,37 @@ async function roleOf(context: CliContext, { advertise }: NodeConfig): Promise<s
   }
 }
 
-function awaitNode(context: CliContext, config: NodeConfig): Change {
-  const restarts = () =>
-    Number(attempt(["systemctl", "show", "--value", "--property=NRestarts", NODE_UNIT]).stdout);
+const restartsOfNode = (): number =>
+  Number(attempt(["systemctl", "show", "--value", "--property=NRestarts", NODE_UNIT]).stdout);
+
+/** The change prints the end of the node's journal if it fails. */
+function withJournal(context: CliContext, change: Change): Change {
   const apply = async () => {
-    const [endMs, before] = [Date.now() + START_WITHIN_MS, restarts()];
-    for (; (await roleOf(context, config)) === ""; await sleep(POLL_MS)) {
-      const isLooping = restarts() - before >= RESTARTS_MAX;
-      if (!isLooping && Date.now() <= endMs && !attempt(["systemctl", "is-failed", "--quiet", NODE_UNIT]).ok)
-        continue;
+    try {
+      await change.apply();
+    } catch (error) {
       const journal = attempt(JOURNAL).stdout;
       if (journal !== "") context.say(journal);
+      throw error;
+    }
+  };
+  return { text: change.text, apply };
+}
+
+function awaitNode(context: CliContext, config: NodeConfig): Change {
+  const apply = async () => {
+    const [endMs, before] = [Date.now() + START_WITHIN_MS, restartsOfNode()];
+    for (; (await roleOf(context, config)) === ""; await sleep(POLL_MS)) {
+      const isLooping = restartsOfNode() - before >= RESTARTS_MAX;
+      if (!isLooping && Date.now() <= endMs && !attempt(["systemctl", "is-failed", "--quiet", NODE_UNIT]).ok)
+        continue;
       throw unfit(
         `${config.name} ${isLooping ? "keeps restarting" : "does not start"}`,
         "journalctl -u holdfast",
       );
     }
   };
-  return { text: `wait until ${config.name} responds`, apply };
+  return withJournal(context, { text: `wait until ${config.name} responds`, apply });
 }
 
 function promote(context: CliContext, { name }: NodeConfig): Change {

@@ -32,7 +32,7 @@ export function attempt([program = "", ...args]: readonly string[], options: Spa
 export function run(command: readonly string[]): string {
   const { ok, stdout, why } = attempt(command);
   if (ok) return stdout;
-  throw new Error(`${command.join(" ")}: ${why}`);
+  throw new Error(`${command.join(" ")}: ${why.replace(/\.$/, "")}`);
 }
 
 export function ownAddresses() {

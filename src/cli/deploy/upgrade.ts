@@ -9,7 +9,7 @@ import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { quoted } from "../../wire/shell.js";
 import { requireContextCluster } from "./identity.js";
-import { rejectRemovedSetting, warnsOfRemovedSetting } from "./removed-settings.js";
+import { rejectRemovedSetting } from "./removed-settings.js";
 import { unfit } from "./this-host.js";
 
 /** Options of `holdfast upgrade`. */
@@ -81,12 +81,7 @@ export async function rollingUpgrade(upgrader: Upgrader, target: string, looksMa
     (now) => now.map(problemOf).find(Boolean) ?? "",
     stopped,
   );
-  rejectRemovedSetting(
-    rows
-      .filter((row) => row.build !== target && row.conditions.some(warnsOfRemovedSetting))
-      .map(({ node }) => node),
-    "restart one node at a time, and run holdfast upgrade again",
-  );
+  rejectRemovedSetting(rows.filter((row) => row.build !== target));
   for (;;) {
     const left = rows.filter((row) => row.build !== target);
     // The leader goes last, so that leadership moves once.

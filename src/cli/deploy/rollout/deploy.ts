@@ -81,8 +81,8 @@ async function deployCluster(
   given: CliContext,
   directory: ClusterDirectory,
   options: DeployOptions,
+  plan = directory.read(),
 ): Promise<number> {
-  const plan = directory.read();
   const configs = await checkedConfigs(directory, plan);
   const hosts = chosenHosts(plan, options.host);
   for (const warning of planWarnings(directory, plan, configs)) given.say(warning);
@@ -103,6 +103,12 @@ async function deployCluster(
   const rows = await statusOf(context);
   const { uid, members } = await identify(context, directory, plan, rows, options);
   checkHosts(directory, plan, surveyed, uid !== "", options);
+  const isNew = options.newCluster && uid === "" && !surveyed.some(({ facts }) => facts.hasData);
+  // A host that has joined the former cluster would wait to be added to the new one, and the others for it.
+  if (isNew && plan.hosts.some(({ join }) => join)) {
+    const initial = plan.hosts.map(({ join: _, ...host }) => host);
+    return deployCluster(given, directory, options, { ...plan, hosts: initial });
+  }
   const unregistered = await unregisteredLeases(context, surveyed, rows);
   const targets: Target[] = [];
   for (const each of surveyed) {
@@ -158,7 +164,6 @@ async function deployCluster(
   const exclusion = new Exclusion();
   try {
     await lockHosts(run, exclusion, surveyed, rows);
-    const isNew = options.newCluster && !surveyed.some(({ facts }) => facts.hasData);
     if (uid !== "" || isNew) directory.remember(uid);
     directory.save(plan);
     for (const warning of hosts.flatMap((host) => directory.updateBundle(plan, host))) context.say(warning);

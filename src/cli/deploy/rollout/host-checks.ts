@@ -4,7 +4,6 @@ import { shown } from "../../local-directory.js";
 import type { ClusterDirectory } from "../cluster-directory.js";
 import { requireListed, short, WHICH_CLUSTER } from "../identity.js";
 import type { Plan, PlannedHost } from "../plan.js";
-import { rejectRemovedSetting } from "../removed-settings.js";
 import { unfit } from "../this-host.js";
 import type { Facts } from "./survey.js";
 
@@ -42,11 +41,6 @@ export function checkHosts(
       `another cluster has ${namesOf(foreign)}: its CA is not that of ${shown(directory.path)}`,
       `check the addresses in cluster.yaml, or use that cluster's directory. If that is lost, see ${WHICH_CLUSTER}`,
     );
-  // The new package restarts a node before the new bundle arrives.
-  rejectRemovedSetting(
-    surveyed.filter(({ facts }) => facts.isRunning && facts.hasRemovedSetting).map(({ host }) => host.name),
-    "and run holdfast deploy again",
-  );
   for (const { host, config, facts } of surveyed) {
     const present = facts.config?.member.grpc ?? config.member.grpc;
     if (facts.isRunning && present !== config.member.grpc)

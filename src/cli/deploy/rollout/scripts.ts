@@ -6,6 +6,9 @@ import { PACKAGE_DIRECTORY, PACKAGE_FILE, word, writeTo } from "./shell.js";
 
 const [NODE_UNIT, WATCHDOG_UNIT] = UNITS;
 
+/** systemctl does not say why a service has not started. */
+const OR_JOURNAL = `|| { ${JOURNAL.join(" ")} >&2; exit 1; }`;
+
 /** dpkg's messages are on apt's standard output. needrestart would restart other services, such as Ceph's. */
 const APT = `apt() {
   log=$(DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get --yes --quiet --no-install-recommends --no-remove \\
@@ -53,7 +56,7 @@ ${BLOCKERS}
 [ -z "$(blockers)" ] || sleep 5
 found=$(blockers)
 [ -z "$found" ] || { echo "$found runs from the package, which blocks its upgrade. Next: let it end" >&2; exit 1; }
-${isRunning ? `trap '${clean}; systemctl start ${NODE_UNIT} ${WATCHDOG_UNIT}' EXIT` : ""}
+${isRunning ? `trap '${clean}; systemctl start ${NODE_UNIT} ${WATCHDOG_UNIT} ${OR_JOURNAL}' EXIT` : ""}
 for unit in ${NODE_UNIT} ${WATCHDOG_UNIT}; do [ ! -e /etc/systemd/system/$unit ] || systemctl stop $unit; done
 apt install --reinstall ${PACKAGE_FILE}`;
 }
@@ -108,5 +111,5 @@ ${writeFile(KEEPALIVED, `${conf}\n`, "644")}
 /** Prints nothing about a node that has run without a break since its start. */
 export const JOURNAL_OF_TROUBLE = `systemctl is-active --quiet ${NODE_UNIT} && [ "$(systemctl show --value --property=NRestarts ${NODE_UNIT})" = 0 ] || ${JOURNAL.join(" ")}`;
 
-export const RESTART_NODE = `systemctl restart ${NODE_UNIT}`;
+export const RESTART_NODE = `systemctl restart ${NODE_UNIT} ${OR_JOURNAL}`;
 export const STOP_KEEPALIVED = "systemctl stop keepalived.service";

@@ -4,7 +4,6 @@ import { checkConfig, type NodeConfig } from "../../../node/config.js";
 import { ETC, FENCE_KEYRING, TLS, UNITS } from "../bundle.js";
 import { CONFIG, KEEPALIVED, unitFile } from "../installed-files.js";
 import type { Plan, PlannedHost } from "../plan.js";
-import { hasRemovedSetting } from "../removed-settings.js";
 import { lineOf } from "../template.js";
 import { AWAIT_STEP } from "./exclusion.js";
 import { BLOCKERS } from "./scripts.js";
@@ -21,10 +20,12 @@ export interface Facts {
   readonly missing: readonly string[];
   /** The service user; empty unless the node is installed. */
   readonly user: string;
+  /** Also between the runs of a node that keeps restarting. */
   readonly isRunning: boolean;
   /** Null without a configuration that this program understands. */
   readonly config: NodeConfig | null;
-  readonly hasRemovedSetting: boolean;
+  /** Why this program rejects the host's configuration; empty if it does not, or if there is none. */
+  readonly configProblem: string;
   /** The CA's certificate; empty without one. */
   readonly ca: string;
   /** Its data directory is that of a node. */
@@ -67,7 +68,8 @@ holds packaged test -x /usr/lib/holdfast/node
 ! command -v apt-get >/dev/null || fact architecture dpkg --print-architecture
 for program in ${Object.values(PROGRAMS).join(" ")}; do holds "has $program" command -v $program; done
 fact unit cat ${unitFile(UNITS[0])}
-holds running systemctl is-active --quiet ${UNITS[0]}
+running() { state=$(systemctl is-active ${UNITS[0]}) || [ "$state" = activating ]; }
+holds running running
 fact config cat ${CONFIG}
 fact ca cat ${ETC}/${TLS.ca}
 holds data test -d ${word(data)}/db
@@ -92,8 +94,7 @@ export async function survey(shell: Shell, plan: Plan, host: PlannedHost, data: 
     missing: Object.entries(PROGRAMS).flatMap(([name, program]) => (found.has(`has ${program}`) ? [] : name)),
     user: lineOf(text("unit"), "User=") ?? "",
     isRunning: found.has("running"),
-    config: configIn(text("config")) ?? null,
-    hasRemovedSetting: hasRemovedSetting(text("config")),
+    ...configIn(text("config")),
     ca: text("ca").trim(),
     hasData: found.has("data"),
     blockers: text("blockers").split("\n").filter(Boolean),
@@ -119,10 +120,11 @@ function coversMount(table: string, path: string): boolean {
   });
 }
 
-function configIn(text: string): NodeConfig | undefined {
+function configIn(text: string): Pick<Facts, "config" | "configProblem"> {
+  if (text === "") return { config: null, configProblem: "" };
   try {
-    return checkConfig(parse(text) as Record<string, unknown>, ETC);
-  } catch {
-    return undefined;
+    return { config: checkConfig(parse(text, { prettyErrors: false }), ETC), configProblem: "" };
+  } catch (error) {
+    return { config: null, configProblem: (error as Error).message.replace(/^.*?configuration: /, "") };
   }
 }

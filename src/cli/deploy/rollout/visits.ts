@@ -3,6 +3,7 @@ import type { NodeConfig } from "../../../node/config.js";
 import { usageError } from "../../usage-error.js";
 import { ETC, FENCE_KEYRING, TLS } from "../bundle.js";
 import type { InstallPreview } from "../install.js";
+import { CONFIG } from "../installed-files.js";
 import type { Plan, PlannedHost } from "../plan.js";
 import { unfit } from "../this-host.js";
 import type { DebianPackage, Facts } from "./survey.js";
@@ -195,9 +196,15 @@ function checkProgram({ host, facts }: Target, build: string): void {
       `${host.name} has Holdfast ${facts.build}, and not from the Debian package`,
       `bring it to ${build} by hand, as in docs/operating/upgrades.md`,
     );
+  // The new package restarts a node before the new bundle arrives.
+  if (facts.isRunning && facts.configProblem !== "")
+    throw unfit(
+      `${host.name} would not start with Holdfast ${build}: ${facts.configProblem}`,
+      `correct ${CONFIG} on each host that has this, and run holdfast deploy again`,
+    );
   if (facts.blockers.length > 0)
     throw unfit(
-      `on ${host.name}, ${facts.blockers.join(", ")} runs from the package, which blocks its upgrade`,
+      `on ${host.name}, ${facts.blockers[0]} runs from the package, which blocks its upgrade`,
       "let it end, and run holdfast deploy again",
     );
   if (facts.architecture === "")
