@@ -1,100 +1,67 @@
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, writeFileSync } from "node:fs";
+import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
-import { parse, parseDocument, stringify } from "yaml";
+import { parse, stringify } from "yaml";
 import { connectKeys, type ResumeKeys } from "../../src/client/index.js";
 import { buildLeaders, hasOtherLanguages, PYTHON } from "../integration/leader-programs.js";
-import { ADDRESSES, NODE_NAMES } from "../lab/addresses.js";
-import { BareHosts, must, shell } from "../lab/bare-hosts.js";
+import { ADDRESSES } from "../lab/addresses.js";
+import { must } from "../lab/bare-hosts.js";
 import { cephStorage } from "../lab/ceph.js";
 import { step } from "../lab/deployment.js";
 import type { Host } from "../lab/host.js";
-import { joinNetwork } from "../lab/namespaces.js";
-import { missingPrograms, STORAGE_PROGRAMS, VIRTUAL_IP_PROGRAMS } from "../lab/needs.js";
-import { CHECKOUT, Network } from "../lab/network.js";
+import { STORAGE_PROGRAMS, VIRTUAL_IP_PROGRAMS } from "../lab/needs.js";
+import { CHECKOUT } from "../lab/network.js";
 import { WITHIN_MS } from "../lab/processes.js";
 import { until } from "../until.js";
+import { DIRECTORY, everything, useSystemdSite } from "./systemd-site.js";
 
-const DIRECTORY = "/root/holdfast-cluster";
-const PROGRAM = '#!/bin/sh\nexec node /usr/local/lib/holdfast/bin/holdfast.js "$@"';
 const confirmed = (commands: string) => commands.replace("holdfast deploy", "$& --yes");
 const OF_STORAGE = /storage|share|fence|mount|keepalived|virtual IP/i;
+const STORAGE_PACKAGES = ["ceph-common", "ceph-fuse", "fuse3", "keepalived", "nftables"];
+const CEPH_ADMIN = ["/etc/ceph/ceph.conf", "/etc/ceph/ceph.client.admin.keyring"];
+const BUILD_ID = "/usr/lib/holdfast/dist/src/build-id";
+const COPY = "rm -rf copy; cp -a holdfast-cluster copy";
+const BACKUPS = "/var/lib/holdfast-backup";
 
 interface Listed {
   readonly items: { readonly waiters: unknown[] }[];
 }
 
-describe("a cluster of coordinators alone, by the manual's commands", function () {
+describe("a cluster of coordinators alone under systemd, by the manual's commands", function () {
   this.timeout(5 * WITHIN_MS);
-  let network: Network | undefined;
-  let ceph: ReturnType<typeof cephStorage>;
+  const needs = { ...STORAGE_PROGRAMS.ceph, ...VIRTUAL_IP_PROGRAMS, nft: "nftables" };
+  const site = useSystemdSite(4, STORAGE_PACKAGES, needs);
   let operator: Host;
-  let hosts: Host[] = [];
+  let hosts: [Host, Host, Host];
   let keys: ResumeKeys | undefined;
   let epoch = 0;
 
-  const read = (name: string) => readFileSync(operator.path(`${DIRECTORY}/${name}`), "utf8");
-  const everything = (host: Host, commands: string) => must(host, `{ ${commands}\n} 2>&1`);
-  const healthyStatus = () =>
-    until("status is ok", 2 * WITHIN_MS, () => everything(operator, "holdfast status"), 500);
-
-  before(async function () {
-    const why = missingPrograms({ ...STORAGE_PROGRAMS.ceph, ...VIRTUAL_IP_PROGRAMS, systemctl: "systemd" });
-    if (why !== null) {
-      console.log(`      SKIPPED: ${why}`);
-      this.skip();
-    }
-    network = await Network.create();
-    const prefix = join(network.directory, "prefix");
-    const bare = new BareHosts(network, prefix);
-    mkdirSync(join(prefix, "lib", "holdfast"), { recursive: true });
-    writeFileSync(join(prefix, "bin", "holdfast"), PROGRAM, { mode: 0o755 });
-    network.binds.push([CHECKOUT, "/usr/local/lib/holdfast"]);
-    ceph = cephStorage(network);
-    operator = await bare.add("client", ADDRESSES.client);
-    hosts = await Promise.all(NODE_NAMES.map((name) => bare.add(name, ADDRESSES[name])));
-    joinNetwork(operator.pid);
+  before(() => {
+    operator = site.lab.operator;
+    hosts = [site.host(1), site.host(2), site.host(3)];
   });
-  afterEach(async function () {
-    if (this.currentTest?.state !== "failed") return;
-    console.log((await shell(operator, "holdfast status 2>&1")).stdout);
-    for (const host of hosts) console.log((await shell(host, "tail -n 8 /var/lib/holdfast/log")).stdout);
-  });
-  after(async () => {
-    keys?.close();
-    await network?.close();
-  });
+  after(() => keys?.close());
 
   it("is installed on hosts without storage, and is healthy", async () => {
     const commands = step("Coordinators alone");
     assert.ok(`${step("1.")}\n${commands}`.split("\n").length <= 4, "more than four commands");
     const [init = "", deploy = ""] = commands.split("\n");
+    await site.installPackage();
     await must(operator, init);
     assert.doesNotMatch(await everything(operator, confirmed(deploy)), OF_STORAGE);
-    const remarks = (await healthyStatus()).split("\n").filter((line) => !/^(NODE|n\d) /.test(line));
+    const remarks = (await site.healthyStatus()).split("\n").filter((line) => !/^(NODE|n\d) /.test(line));
     assert.doesNotMatch(remarks.join("\n"), OF_STORAGE);
-    for (const host of hosts) assert.equal(await must(host, "ls /srv; ss -Hltn 'sport < :1024'"), "");
+    for (const host of hosts)
+      assert.equal(await must(host, "ls /srv; ss -Hltn 'sport < :1024 and sport != :22'"), "");
     assert.match(await must(operator, "holdfast upgrade"), /^All 3 nodes run /);
   });
 
-  it("keeps a resume key", async () => {
-    await must(operator, "holdfast certs user files-a --folder holdfast-cluster/certs");
-    keys = connectKeys({
-      nodes: hosts.map(({ address }) => `${address}:7401`),
-      tls: { ca: read("certs/ca.crt"), cert: read("certs/files-a.crt"), key: read("certs/files-a.key") },
-      server: "files-a",
-      incarnation: 1,
-    });
-    const claimed = await keys.claim("session", Buffer.from("first"), { deadlineMs: WITHIN_MS });
-    assert.equal(claimed.owner, "files-a");
-    epoch = Number(claimed.epoch);
-  });
-
-  it("keeps leaders in three languages over TLS, through a silent host and five rolling restarts", async function () {
+  it("keeps leaders in three languages over TLS, through a silent host and five changes of the lease, which cause no failover", async function () {
     if (!hasOtherLanguages()) this.skip();
     const directory = mkdtempSync(join(tmpdir(), "holdfast-leaders-"));
     const programs: ChildProcess[] = [];
@@ -129,32 +96,20 @@ describe("a cluster of coordinators alone, by the manual's commands", function (
         programs.push(child);
         await until(`${name} has its place`, WITHIN_MS, async () => (await waiters()) === i);
       }
-      const plan = read("cluster.yaml");
-      const pids = () => Promise.all(hosts.map((host) => must(host, "cat /var/lib/holdfast/pid")));
-      const roll = async (delayMs: number | null) => {
-        const before = await pids();
-        const edited = parseDocument(plan);
-        if (delayMs !== null) edited.setIn(["settings", "options", "loopDelayDegradedMs"], delayMs);
-        writeFileSync(
-          operator.path(`${DIRECTORY}/cluster.yaml`),
-          delayMs === null ? plan : edited.toString(),
-        );
-        await must(operator, "holdfast deploy --yes");
-        assert.ok((await pids()).every((pid, i) => pid !== before[i]));
-      };
       const fallSilent = async (host: Host) => {
         await host.cable("down");
         // Longer than the lock's timeout: a leader that stays with this host would lose it.
         await sleep(11_000);
         await host.cable("up");
-        await healthyStatus();
+        assert.notEqual(await site.lapses(), "");
+        await site.healthyStatus();
       };
       // Go and Python begin at the first node. Each language leads through a rolling restart, and waits through others.
       const rounds = [
-        () => fallSilent(hosts[0] as Host).then(() => roll(5_001)),
-        () => roll(5_002).then(() => roll(5_003)),
-        () => roll(5_004),
-        () => roll(null),
+        () => fallSilent(hosts[0] as Host).then(() => site.changeLease(3_000)),
+        () => site.changeLease(5_000).then(() => site.changeLease(undefined)),
+        () => site.changeLease(2_000),
+        () => site.changeLease(undefined),
       ];
       for (const [turn, round] of rounds.entries()) {
         await round();
@@ -170,63 +125,183 @@ describe("a cluster of coordinators alone, by the manual's commands", function (
       );
     } finally {
       for (const program of programs) program.kill("SIGKILL");
-      rmSync(directory, { recursive: true, force: true });
+      await rm(directory, { recursive: true, force: true });
     }
   });
 
-  it("is changed from no directory of another cluster, from no old copy, and by no second run", async () => {
-    const stops = async (commands: string, why: RegExp) => {
-      const { code, stderr } = await shell(operator, commands);
-      assert.match(stderr, why);
-      assert.equal(code, 5);
-    };
-    const state = () =>
-      Promise.all(hosts.map((host) => must(host, "cat /var/lib/holdfast/pid /etc/holdfast/checksums")));
-    const before = await state();
-    await must(operator, `mkdir staging; cd staging; ${step("Coordinators alone").split("\n")[0]}`);
-    for (const command of ["deploy --yes", "add-host n4=10.77.0.4", "members remove n3"])
-      await stops(`cd staging; holdfast ${command}`, /the default context is that of another/);
-    await stops(
-      "holdfast deploy --dir staging/holdfast-cluster --yes --overwrite --force",
-      /another cluster has n1, n2, n3/,
-    );
-    const fromCopy = (edit: string) =>
-      `rm -rf copy; cp -a ${DIRECTORY} copy; ${edit}; holdfast deploy --dir copy --yes --force`;
-    await stops(fromCopy("echo 0123 >copy/.cluster-uid"), /n\d belongs to another cluster/);
-    await stops(
-      fromCopy("sed -i '/- name: n3/,+2d' copy/cluster.yaml"),
-      /n3 is a member of the cluster, and .* lacks it/,
-    );
-    const other = "ssh root@10.77.0.3 flock /run/holdfast-deploy.lock sh -c \\'echo\\;cat\\'";
-    const whileLocked = `coproc { ${other}; }; read -r <&"\${COPROC[0]}"; echo '  logLevel: warn' >>copy/cluster.yaml`;
-    // bash would become its last command, and close the pipe that keeps the other run alive.
-    await stops(`${fromCopy(whileLocked)} --host n1 || exit`, /another holdfast deploy is changing n3/);
-    assert.deepEqual(await state(), before);
+  it("keeps a resume key", async () => {
+    await must(operator, "holdfast certs user files-a --folder holdfast-cluster/certs");
+    keys = connectKeys({
+      nodes: hosts.map(({ address }) => `${address}:7401`),
+      tls: {
+        ca: site.read("certs/ca.crt"),
+        cert: site.read("certs/files-a.crt"),
+        key: site.read("certs/files-a.key"),
+      },
+      server: "files-a",
+      incarnation: 1,
+    });
+    const claimed = await keys.claim("session", Buffer.from("first"), { deadlineMs: WITHIN_MS });
+    assert.equal(claimed.owner, "files-a");
+    epoch = Number(claimed.epoch);
   });
 
-  it("replaces a host that was uninstalled", async () => {
-    const old = hosts[2] as Host;
+  it("is changed from another cluster's directory, or an old copy, only with the flag for that finding", async () => {
+    const before = await site.fingerprint();
+    await must(operator, `mkdir staging; cd staging; ${step("Coordinators alone").split("\n")[0]}`);
+    for (const command of ["deploy --yes --force", "add-host n4=10.77.0.4", "members remove n3", "upgrade"])
+      await site.stops(`cd staging; holdfast ${command}`, /the default context is that of another/);
+    const onlyN4 =
+      "sed -i '/- name: n[23]/,+2d; s/name: n1/name: n4/; s/10.77.0.1/10.77.0.4/' copy/cluster.yaml";
+    const findings: Record<string, [edit: string, stops: RegExp, goesOn: RegExp]> = {
+      "--replace-ca": [
+        "rm -r copy; cp -a staging/holdfast-cluster copy; cp holdfast-cluster/cluster.yaml copy",
+        /another cluster has n1, n2, n3/,
+        /install the bundle with another CA, without a restart/,
+      ],
+      "--adopt": ["echo 0123 >copy/.cluster-uid", /n\d belongs to another cluster/, /Nothing to change/],
+      "--ignore-member n3": [
+        "sed -i '/- name: n3/,+2d' copy/cluster.yaml",
+        /n3 is a member of the cluster, and .* lacks it/,
+        /^On n\d/m,
+      ],
+      "--new-cluster": [onlyN4, /deploy would start a new cluster/, /^On n4 .*\n {2}install holdfast_/m],
+    };
+    for (const [flag, [edit, stops, goesOn]] of Object.entries(findings)) {
+      const others = Object.keys(findings).filter((other) => other !== flag);
+      await must(operator, `${COPY}; ${edit}`);
+      await site.stops(`holdfast deploy --dir copy --yes --force --overwrite ${others.join(" ")}`, stops);
+      assert.match(await must(operator, `holdfast deploy --dir copy --dry-run ${flag}`), goesOn);
+    }
+    assert.deepEqual(await site.fingerprint(), before);
+  });
+
+  it("names what blocks an upgrade, and a setting that the new build rejects, before any node stops", async () => {
+    const n3 = hosts[2];
+    const before = await site.fingerprint();
+    await must(operator, `cp ${BUILD_ID} id; echo newer >${BUILD_ID}`);
+    await must(
+      n3,
+      "systemd-run --unit=nightly holdfast lock nightly -- sh -c 'echo >/run/held; sleep infinity'",
+    );
+    await until("the job runs", WITHIN_MS, () => must(n3, "cat /run/held"), 200);
+    await site.stops("holdfast deploy --yes", /on n3, process \d+ \(holdfast.js lock\).* blocks its upgrade/);
+    await must(n3, "systemctl stop nightly");
+    assert.match(await must(operator, "holdfast deploy --dry-run"), /install holdfast_\S+ over /);
+    await must(n3, "echo 'nfs: { listen: 10.77.0.3:2049, delegations: all }' >>/etc/holdfast/node.yaml");
+    await site.stops(
+      "holdfast deploy --yes",
+      /n3 would not start with Holdfast \S+newer: nfs.delegations is "all"/,
+    );
+    await must(n3, "sed -i '$d' /etc/holdfast/node.yaml");
+    await must(operator, `cp id ${BUILD_ID}`);
+    assert.deepEqual(await site.fingerprint(), before);
+  });
+
+  it("saves a snapshot by its timer that can be restored, and warns of a backup that has failed or is overdue", async () => {
+    const [n1] = hosts;
+    const soon = "/run/systemd/system/holdfast-backup.timer.d";
+    await must(
+      n1,
+      `systemctl is-enabled holdfast-backup.timer; systemctl is-active holdfast-backup.timer; mkdir ${soon}
+      printf '[Timer]\\nOnActiveSec=1\\nRandomizedDelaySec=0\\nAccuracySec=1ms\\n' >${soon}/soon.conf
+      systemctl daemon-reload; systemctl restart holdfast-backup.timer`,
+    );
+    const newest = await until(
+      "a snapshot is saved",
+      WITHIN_MS,
+      () => must(n1, `ls ${BACKUPS}/*.snapshot | tail -n 1`),
+      200,
+    );
+    const restored = await must(
+      n1,
+      `rm -r ${soon}; systemctl daemon-reload; systemctl stop holdfast-backup.timer
+      sed 's|^data: .*|data: /root/restored|; s/10\\.77\\.0\\./10.77.0.10/' /etc/holdfast/node.yaml >/etc/holdfast/restored.yaml
+      holdfast snapshot restore ${newest.trim()} --config /etc/holdfast/restored.yaml --yes`,
+    );
+    assert.match(restored, /^n1 has cluster holdfast as of .* 1 key$/m);
+    const shows = (expected: string) =>
+      until(`status shows "${expected}"`, WITHIN_MS, async () => {
+        const status = await must(operator, "holdfast status -o json || true");
+        return [...new Set(status.match(/BACKUP_\w+/g))].join() === expected;
+      });
+    await must(
+      n1,
+      "echo HOLDFAST_TLS_KEY=/lost >/etc/holdfast/backup.env; systemctl start --no-block holdfast-backup",
+    );
+    await shows("BACKUP_FAILED");
+    await must(n1, "touch --date='4 hours ago' /var/lib/holdfast/backup-result");
+    await shows("BACKUP_OVERDUE");
+    await must(n1, "rm /etc/holdfast/backup.env; systemctl restart holdfast-backup holdfast-backup.timer");
+    await shows("");
+  });
+
+  it("prints the journal of a node that keeps restarting, at each run, and touches no other", async () => {
+    const before = await site.pids();
+    // The port of sshd.
+    site.editPlan({ "ports.console": 22 });
+    const said = await site.stops("holdfast deploy --yes", /n\d keeps restarting/);
+    const journal = /^(n\d): .*:22\b[^]*^\1: holdfast.service: Main process exited/m;
+    const [, name] = journal.exec(said) ?? assert.fail(said);
+    await site.stops("holdfast deploy --yes", journal);
+    assert.deepEqual(await site.restartedSince(before), [name]);
+    site.editPlan({ "ports.console": 7801 });
+  });
+
+  it("is changed by one run at a time, which heals that node", async () => {
+    const before = await site.pids();
+    // The first run is held in its first step, so the second meets it however slow the machine is.
+    const both = `${COPY}; echo '  logLevel: warn' >>copy/cluster.yaml
+      holdfast deploy --yes >first 2>&1 &
+      until grep -qs '^n[0-9]: install' first; do kill -0 $! || { cat first >&2; exit 1; }; sleep 0.05; done
+      kill -STOP $!; holdfast deploy --yes --dir copy --host n3 || code=$?
+      kill -CONT $!; wait $! || { cat first >&2; exit 1; }; exit \${code-0}`;
+    await site.stops(both, /another holdfast deploy is changing n\d/);
+    await site.healthyStatus();
+    assert.equal((await site.restartedSince(before)).length, 1);
+  });
+
+  it("stops no voter that the majority needs, by the cluster's own list and also with --force", async () => {
+    const before = await site.fingerprint();
+    await must(operator, `holdfast leader move --to n1 || true; holdfast members demote n3`);
+    await must(operator, `${COPY}; echo '  logLevel: warn' >>copy/cluster.yaml`);
+    await site.stops(
+      "holdfast deploy --dir copy --host n2 --yes --force",
+      /without n2, only 1 of the voters n1, n2 would work/,
+    );
+    assert.deepEqual(await site.fingerprint(), before);
+  });
+
+  it("replaces a host that was uninstalled, and gives it its vote before the others restart for a setting", async () => {
+    const old = hosts[2];
     assert.doesNotMatch(await everything(old, "holdfast uninstall"), OF_STORAGE);
     await must(old, "rm -r /var/lib/holdfast");
-    const said = await must(operator, `holdfast add-host n3=${old.address} --replace n3`);
-    assert.doesNotMatch(
-      await everything(operator, confirmed(said.match(/^ {2}.*/gm)?.join("\n") ?? "false")),
-      OF_STORAGE,
+    site.editPlan({ "settings.logLevel": "warn" });
+    await must(operator, `holdfast add-host n3=${old.address} --replace n3`);
+    const said = await everything(operator, "holdfast deploy --yes");
+    assert.doesNotMatch(said, OF_STORAGE);
+    assert.match(
+      said,
+      /^n3: .*start the node\n[^]*^n[12]: .*restart the node\n[^]*^n[12]: .*restart the node\n/m,
     );
-    assert.equal((await healthyStatus()).match(/^n\d .*\b(leader|follower)\b/gm)?.length, 3);
+    assert.equal((await site.healthyStatus()).match(/^n\d .*\b(leader|follower)\b/gm)?.length, 3);
   });
 
   it("gets storage, a share, a fence and a virtual IP later, and the key stays with its owner", async () => {
-    await ceph.start(await (network as Network).add("storage", ADDRESSES.storage));
+    const { network } = site.lab;
+    const ceph = cephStorage(network);
+    const server = await network.add("storage", ADDRESSES.storage);
+    await ceph.start(server);
+    await must(operator, "tar -x -C /", await server.must(["tar", "-c", ...CEPH_ADMIN]));
     const page = readFileSync(join(CHECKOUT, "docs/operating/setting-up.md"), "utf8");
     const [whole, fields] = [...page.matchAll(/^```yaml\n(.*?)^```/gms)].map(
       ([, text = ""]) => parse(text) as Record<string, unknown>,
     );
     const virtualIp = { virtualIp: whole?.["virtualIp"], vrrp: whole?.["vrrp"] };
-    const plan = { ...(parse(read("cluster.yaml")) as object), ...fields, ...virtualIp };
+    const plan = { ...(parse(site.read("cluster.yaml")) as object), ...fields, ...virtualIp };
     writeFileSync(operator.path(`${DIRECTORY}/cluster.yaml`), stringify(plan));
     await must(operator, confirmed(step("3.")));
-    await healthyStatus();
+    await site.healthyStatus();
     await must(operator, step("4."), "secret\n");
     const put = `curl -sSf --cacert ${DIRECTORY}/certs/ca.crt -u anna:secret -X PUT -d saved https://10.77.0.10/demo/file; echo done`;
     await until("a client saves a file at the virtual IP", WITHIN_MS, () => must(operator, put), 200);
