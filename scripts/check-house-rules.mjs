@@ -139,7 +139,6 @@ const MAY_BLOCK = {
   "node/virtual-ips/host.ts": "readFileSync",
   "runtime/version.ts": "readFileSync",
   "vfs/ownership.ts": "readFileSync",
-  "vfs/posix-stat.ts": "lstatSync",
   // Before the node serves, or as it exits.
   "node/certificates.ts": "readFileSync",
   "node/paths.ts": "existsSync homedir",
@@ -151,7 +150,8 @@ const MAY_BLOCK = {
   "node/yaml-file.ts": "readFileSync",
   // On local storage only.
   "vfs/directory-entries.ts": "opendir",
-  "vfs/posix-file.ts": "fstatSync",
+  // Its `lstatSync` is of /proc.
+  "vfs/posix-stat.ts": "fstatSync lstatSync",
   // These calls ask no storage: see their comments. `getSync` and `getOwnSync` are for the stat worker.
   "vfs/direct-io.ts": "koffi",
   "vfs/extended-attributes.ts": "koffi",

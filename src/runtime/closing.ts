@@ -9,3 +9,17 @@ export async function closing<Open extends { close(): Promise<void> }, T>(
     await opened.close();
   }
 }
+
+/** Like `promise.finally(end)`, which makes three promises. `end` does not wait. */
+export function afterwards<T>(promise: Promise<T>, end: () => void): Promise<T> {
+  return promise.then(
+    (result) => {
+      end();
+      return result;
+    },
+    (error: unknown) => {
+      end();
+      throw error;
+    },
+  );
+}

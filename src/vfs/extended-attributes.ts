@@ -75,10 +75,10 @@ async function systemCalls(): Promise<ExtendedAttributes> {
   const bytesOf = (name: string) => Buffer.from(`${name}\0`, "latin1");
   const getBy =
     (call: typeof get) =>
-    async (path: string, name: string, bytesMax = BYTES_MAX) => {
+    (path: string, name: string, bytesMax = BYTES_MAX) => {
       // Only what the call has filled is returned.
       const value = Buffer.allocUnsafe(bytesMax);
-      return filled(value, await call(path, bytesOf(name), value, bytesMax), "getxattr");
+      return call(path, bytesOf(name), value, bytesMax).then((result) => filled(value, result, "getxattr"));
     };
   const getSyncBy = (symbol: string) => {
     const call = koffi.load(null).func(`int64_t ${symbol}(const char *, void *, void *, size_t)`);

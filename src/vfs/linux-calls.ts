@@ -61,8 +61,8 @@ async function load(): Promise<LinuxCalls> {
   let renameNew: LinuxCalls["renameNew"] = null;
   try {
     const renameat2 = libc.func("renameat2", "int", ["int", "const char *", "int", "const char *", "uint"]);
-    renameNew = async (from, to) =>
-      (await callLater(renameat2, AT_FDCWD, from, AT_FDCWD, to, RENAME_NOREPLACE)) === 0;
+    renameNew = (from, to) =>
+      callLater(renameat2, AT_FDCWD, from, AT_FDCWD, to, RENAME_NOREPLACE).then((result) => result === 0);
   } catch {
     // musl has no such function.
   }

@@ -88,15 +88,21 @@ function orNone(error: unknown): DosInfo {
   throw error;
 }
 
+function orNoneUnlessGone(error: unknown): DosInfo {
+  if (isGone(error)) throw error;
+  return orNone(error);
+}
+
 function metadataIn(system: ExtendedAttributes, readsSamba: boolean): InodeMetadata {
-  const readBy = async (how: "get" | "getOwn", path: string) => {
-    const own = await system[how](path, NAME, BYTES_MAX);
-    return own === null && readsSamba
-      ? decodeSambaDosInfo(await system[how](path, SAMBA_NAME, SAMBA_BYTES_MAX))
-      : decoded(own);
+  const readBy = (how: "get" | "getOwn", path: string, failed: (error: unknown) => DosInfo) => {
+    const orSambas = (own: Buffer | null) =>
+      own === null && readsSamba
+        ? system[how](path, SAMBA_NAME, SAMBA_BYTES_MAX).then(decodeSambaDosInfo, failed)
+        : decoded(own);
+    return system[how](path, NAME, BYTES_MAX).then(orSambas, failed);
   };
   const update = async (name: string, change: (before: DosInfo) => Partial<DosInfo>) => {
-    const before = await readBy("get", name).catch(orNone);
+    const before = await readBy("get", name, orNone);
     const wanted = { ...before, ...change(before) };
     if (encoded(wanted).equals(encoded(before))) return;
     await storeAttribute(system, name, NAME, encoded(wanted)).catch((error: unknown) => {
@@ -116,10 +122,7 @@ function metadataIn(system: ExtendedAttributes, readsSamba: boolean): InodeMetad
       }
     },
     readLater: (path, kind = "entry") =>
-      readBy(GET[kind], path).catch((error: unknown) => {
-        if (kind === "pinned" && isGone(error)) throw error;
-        return orNone(error);
-      }),
+      readBy(GET[kind], path, kind === "pinned" ? orNoneUnlessGone : orNone),
     readDescriptor: async (path, kind = "entry") =>
       (await readLarge(system, path, kind, NTACL)) ?? (await readLarge(system, path, kind, SAMBA_NTACL)),
     writeDescriptor: (name, value) => storeAttribute(system, name, NTACL, Buffer.from(value)),

@@ -18,7 +18,7 @@ export function isNodeDirectory(path: string): boolean {
   return path.startsWith(NODE_DIRECTORY_PREFIX) && !path.includes("/", NODE_DIRECTORY_PREFIX.length);
 }
 
-const LOOKS_RESERVED = /^\.h.{7}(?:$|-)/iu;
+const LOOKS_RESERVED = /(?:^|\/)\.h.{7}(?:$|[-/])/iu;
 const LONE_SURROGATE = /\p{Surrogate}/u;
 
 function invalid(path: string, why: string, extras?: ErrorExtras): HoldfastError {
@@ -86,6 +86,11 @@ function checkComponent(path: string, component: string): void {
     throw tooLong(path, `has a part longer than ${limits.nameBytesMax} bytes`);
   if (component.startsWith(RESERVED_PREFIX))
     throw invalid(path, `has a part that begins with "${RESERVED_PREFIX}", which Holdfast keeps for itself`);
+}
+
+/** False for nearly all paths, for which `rejectReservedAlias` has nothing to ask the storage. */
+export function mayBeReservedAlias(path: string): boolean {
+  return LOOKS_RESERVED.test(path);
 }
 
 /** On case-insensitive storage, `.HOLDFAST` leads into `.holdfast`: rejects such a path where it does. */

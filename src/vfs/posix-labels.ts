@@ -3,8 +3,9 @@
  * So what the storage cannot be told is a label in the extended attribute `user.holdfast.posix`: three numbers of 32 bits,
  * little-endian. The server never enforces them, but a client's kernel does.
  */
-import type { BigIntStats } from "node:fs";
+import { type BigIntStats, constants } from "node:fs";
 import { chmod } from "node:fs/promises";
+import { copyOf } from "../wire/copy.js";
 import { errnoOf } from "../wire/errno.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { PosixLabels, VfsAttributes, VfsStat } from "./api.js";
@@ -12,7 +13,7 @@ import { type ExtendedAttributes, isUnsupported } from "./extended-attributes.js
 import { storeAttribute, UNREADABLE } from "./metadata.js";
 import { withoutSetId } from "./ownership.js";
 import { isGone } from "./posix-errors.js";
-import { allocatedBytes, floorOf, ticksOf } from "./posix-stat.js";
+import { allocatedBytes, floorOf, ticksOf, typeOf } from "./posix-stat.js";
 
 export const LABELS = "user.holdfast.posix";
 const FIELDS = ["mode", "uid", "gid"] as const;
@@ -57,6 +58,7 @@ export function shownMode(
 
 /** `stat` is of `stats`, with its DOS attributes. */
 export function withPosix(stat: VfsStat, stats: BigIntStats, labels: PosixLabels, isRoot = false): VfsStat {
+  const type = typeOf(stats);
   const posix = {
     mode: shownMode(stat, labels.mode, isRoot),
     uid: labels.uid ?? Number(stats.uid),
@@ -66,16 +68,16 @@ export function withPosix(stat: VfsStat, stats: BigIntStats, labels: PosixLabels
     accessedMs: Number(floorOf(stats.atimeNs, 1_000_000n)),
     accessedTicks: ticksOf(stats.atimeNs),
     usedBytes: allocatedBytes(stats),
-    symlink: stats.isSymbolicLink(),
-    fifo: stats.isFIFO(),
-    socket: stats.isSocket(),
+    symlink: type === constants.S_IFLNK,
+    fifo: type === constants.S_IFIFO,
+    socket: type === constants.S_IFSOCK,
   };
-  return { ...stat, posix };
+  return copyOf(stat, { posix });
 }
 
 /** Of the file that is pinned under this name. Throws if it is gone. */
-export async function readLabels(system: ExtendedAttributes | null, name: string): Promise<PosixLabels> {
-  return decodeLabels(await system?.get(name, LABELS, BYTES).catch(orNone));
+export function readLabels(system: ExtendedAttributes | null, name: string): Promise<PosixLabels> {
+  return system?.get(name, LABELS, BYTES).then(decodeLabels, orNone) ?? Promise.resolve({});
 }
 
 /** The same for a worker thread; none if they cannot be read. */
@@ -113,12 +115,13 @@ export async function setLabels(
     uid: Number(stats.uid),
     gid: Number(stats.gid),
   };
-  const before = isNew ? {} : await readLabels(system, name);
+  const before: PosixLabels = isNew ? {} : await readLabels(system, name);
   const after = { ...before };
   for (const field of FIELDS)
     if (wanted[field] !== undefined)
       after[field] = wanted[field] === unlabelled[field] ? undefined : wanted[field];
-  const isKept = encodeLabels(after).equals(encodeLabels(before)) || (await store(system, name, after));
+  const isKept =
+    FIELDS.every((field) => after[field] === before[field]) || (await store(system, name, after));
   if (!isKept && needsOwner && (after.uid ?? after.gid) !== undefined)
     throw new HoldfastError(
       ErrorCode.NOT_SUPPORTED,
@@ -165,17 +168,20 @@ async function changeMode(name: string, stats: BigIntStats, mode: number): Promi
   }
 }
 
-function orNone(error: unknown): null {
-  if (UNREADABLE.has(errnoOf(error)) && !isGone(error)) return null;
+function orNone(error: unknown): PosixLabels {
+  if (UNREADABLE.has(errnoOf(error)) && !isGone(error)) return {};
   throw error;
 }
 
 export function decodeLabels(value: Buffer | null | undefined): PosixLabels {
   if (value?.length !== BYTES) return {};
-  const [mode, uid, gid] = FIELDS.map((_, i) => value.readUInt32LE(4 * i)).map((label) =>
-    label === NO_LABEL ? undefined : label,
-  );
-  return { mode: mode === undefined ? undefined : mode & 0o7777, uid, gid };
+  const mode = labelAt(value, 0);
+  return { mode: mode && mode & 0o7777, uid: labelAt(value, 4), gid: labelAt(value, 8) };
+}
+
+function labelAt(value: Buffer, offset: number): number | undefined {
+  const label = value.readUInt32LE(offset);
+  return label === NO_LABEL ? undefined : label;
 }
 
 export function encodeLabels(labels: PosixLabels): Buffer {

@@ -1,11 +1,11 @@
-import { type BigIntStats, lstatSync } from "node:fs";
+import { type BigIntStats, constants, fstatSync, lstatSync } from "node:fs";
 import { limits } from "../wire/limits.js";
 import type { VfsStat } from "./api.js";
 
 const NS_PER_MS = 1_000_000n;
-const NS_PER_TICK = 100n;
-const MODE_BITS = 0o7777n;
-const WRITE_BITS = 0o222n;
+const NS_PER_TICK = 100;
+const MODE_BITS = 0o7777;
+const WRITE_BITS = 0o222;
 
 /**
  * The stable identity of a file: its inode number and, since numbers are used again, its birth time. The device number
@@ -15,6 +15,11 @@ const WRITE_BITS = 0o222n;
 function fileIdOf(stats: BigIntStats, birthNs: bigint): string {
   // Node's inode numbers are signed, and GlusterFS sets the top bit of each.
   return `${BigInt.asUintN(64, stats.ino).toString(36)}-${birthNs.toString(36)}`;
+}
+
+/** What a local file system knows of an open file is in memory, and needs no thread to wait for it. */
+export function statLocal(fd: number): BigIntStats {
+  return fstatSync(fd, { bigint: true });
 }
 
 let statxLost = false;
@@ -35,17 +40,18 @@ function birthOf({ birthtimeNs, ctimeNs }: BigIntStats): bigint {
 
 // Division of big integers rounds towards zero, which is up for what lies before 1970.
 export function floorOf(value: bigint, unit: bigint): bigint {
-  return value / unit - (value % unit < 0n ? 1n : 0n);
+  return value >= 0n ? value / unit : (value + 1n) / unit - 1n;
 }
 
 /** What is beyond the millisecond, as Windows counts it. */
 export function ticksOf(ns: bigint): number {
-  return Number((ns - floorOf(ns, NS_PER_MS) * NS_PER_MS) / NS_PER_TICK);
+  const beyond = Number(ns % NS_PER_MS);
+  return Math.floor((beyond < 0 ? beyond + Number(NS_PER_MS) : beyond) / NS_PER_TICK);
 }
 
 /** The reverse: a time in nanoseconds. */
 export function nsOf(ms: number, ticks = 0): bigint {
-  return BigInt(ms) * NS_PER_MS + BigInt(ticks) * NS_PER_TICK;
+  return BigInt(ms) * NS_PER_MS + BigInt(ticks * NS_PER_TICK);
 }
 
 const NS_PER_S = 1_000_000_000n;
@@ -63,21 +69,27 @@ export function allocatedBytes({ blocks }: BigIntStats): number {
   return Number(blocks) * 512;
 }
 
+/** `S_IFREG` or another of these. The methods of `BigIntStats` compute with big integers, each of which is allocated. */
+export function typeOf({ mode }: BigIntStats): number {
+  return Number(mode) & constants.S_IFMT;
+}
+
 /** The part of a stat that the file node works with. */
 export function toVfsStat(stats: BigIntStats): VfsStat {
   const birthNs = birthOf(stats);
   const allocated = allocatedBytes(stats);
+  const mode = Number(stats.mode);
   const stat = {
     fileId: fileIdOf(stats, birthNs),
-    directory: stats.isDirectory(),
+    directory: typeOf(stats) === constants.S_IFDIR,
     size: Number(stats.size),
     modifiedMs: Number(floorOf(stats.mtimeNs, NS_PER_MS)),
     modifiedTicks: ticksOf(stats.mtimeNs),
     createdMs: Number(birthNs / NS_PER_MS),
     createdTicks: ticksOf(birthNs),
-    readOnly: (stats.mode & WRITE_BITS) === 0n,
+    readOnly: (mode & WRITE_BITS) === 0,
     linkCount: Number(stats.nlink),
-    mode: Number(stats.mode & MODE_BITS),
+    mode: mode & MODE_BITS,
   };
   return !stat.directory && allocated >= stat.size + BLOCK_BYTES
     ? { ...stat, reservedBytes: allocated }

@@ -6,9 +6,10 @@ import { hash } from "node:crypto";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { idInSnapshot } from "../wire/file-ids.js";
 import { isInSnapshot, SNAPSHOTS } from "../wire/paths.js";
-import type { ListOptions, Vfs, VfsFile, VfsStat } from "./api.js";
+import type { ListOptions, OpenOptions, StatOptions, Vfs, VfsFile, VfsStat } from "./api.js";
+import type { CallKind, Use } from "./forwarding.js";
 import { page } from "./sorted-parts.js";
-import { type Route, routedVfs } from "./routed-vfs.js";
+import { RoutedVfs } from "./routed-vfs.js";
 import type { Snapshots } from "./snapshot-list.js";
 import { readDescriptor } from "./directory.js";
 
@@ -23,7 +24,7 @@ const CALLS_PER_OPEN_MAX = 256;
 const UNREADABLE = Uint8Array.of(0);
 
 export function withSnapshots(vfs: Vfs, snapshots: Snapshots, openSnapshot: OpenSnapshot): Vfs {
-  return snapshotsVfs(vfs, snapshots, new OpenSnapshots(snapshots, openSnapshot));
+  return new SnapshotsVfs(vfs, snapshots, new OpenSnapshots(snapshots, openSnapshot));
 }
 
 /** Calls that overlap share one open snapshot, since opening it costs more than most calls. */
@@ -63,59 +64,86 @@ class OpenSnapshots {
   }
 }
 
-function snapshotsVfs(vfs: Vfs, snapshots: Snapshots, open: OpenSnapshots): Vfs {
-  const route: Route = async (path, kind, use) => {
+class SnapshotsVfs extends RoutedVfs {
+  constructor(
+    inner: Vfs,
+    private readonly snapshots: Snapshots,
+    private readonly opened: OpenSnapshots,
+  ) {
+    super(inner);
+  }
+
+  protected isRouted(path: string): boolean {
+    return isInSnapshot(path);
+  }
+
+  protected async route<T>(path: string, kind: CallKind, use: Use<T>): Promise<T> {
     if (kind === "change") throw writeProtected(path);
     const [, token, ...rest] = path.split("/");
-    return open.with(token ?? "", (snapshot) => {
+    return this.opened.with(token ?? "", (snapshot) => {
       if (snapshot !== null) return use(snapshot, rest.join("/"));
       const code = rest.length === 0 ? ErrorCode.OBJECT_NAME_NOT_FOUND : ErrorCode.OBJECT_PATH_NOT_FOUND;
       throw new HoldfastError(code, `${path}: there is no such snapshot`);
     });
-  };
-  const routed = routedVfs(vfs, isInSnapshot, route, (directory) => snapshotsVfs(directory, snapshots, open));
-  const stat = async (path: string, options?: Parameters<Vfs["stat"]>[1]): Promise<VfsStat | null> => {
-    if (!isInSnapshot(path)) return vfs.stat(path, options);
-    if (path.split("/").length === 2 && (await snapshots.rootOf(path.slice(SNAPSHOTS.length + 1))) === null)
-      return null;
+  }
+
+  protected around(directory: Vfs): Vfs {
+    return new SnapshotsVfs(directory, this.snapshots, this.opened);
+  }
+
+  override stat(path: string, options?: StatOptions): Promise<VfsStat | null> {
+    return isInSnapshot(path) ? this.statInSnapshot(path, options) : this.inner.stat(path, options);
+  }
+
+  private async statInSnapshot(path: string, options?: StatOptions): Promise<VfsStat | null> {
+    const isRoot = path.split("/").length === 2;
+    if (isRoot && (await this.snapshots.rootOf(path.slice(SNAPSHOTS.length + 1))) === null) return null;
     // Without the descriptor, which has to pass `predatesAcls`.
     const asked = { posix: !!options?.posix };
-    return inSnapshot(path, await (path === SNAPSHOTS ? vfs.stat("", asked) : routed.stat(path, asked)));
-  };
-  /** Its files would inherit from the share's root, and what was private then would be open. */
-  const predatesAcls = async (root: string) =>
-    (await readDescriptor(routed, root)) === null && (await readDescriptor(vfs, "")) !== null;
-  async function* names(path: string, options?: ListOptions): AsyncGenerator<readonly string[]> {
-    if (path === SNAPSHOTS) yield await snapshots.list();
-    else yield* routed.names(path, options);
+    return inSnapshot(
+      path,
+      await (path === SNAPSHOTS ? this.inner.stat("", asked) : super.stat(path, asked)),
+    );
   }
-  return {
-    ...routed,
-    stat,
-    names,
-    async descriptor(path) {
-      if (path === SNAPSHOTS) return readDescriptor(vfs, "");
-      if (isInSnapshot(path) && (await predatesAcls(path.split("/", 2).join("/")))) return UNREADABLE;
-      return readDescriptor(routed, path);
-    },
-    list: (path, after, limit, options) =>
-      path === SNAPSHOTS ? page(names(path), after, limit) : routed.list(path, after, limit, options),
-    async statAll(path, entries, options) {
-      if (!isInSnapshot(path)) return vfs.statAll(path, entries, options);
-      if (path !== SNAPSHOTS)
-        return (await routed.statAll(path, entries, options)).map((each) => inSnapshot(path, each));
-      const stats = [];
-      for (const token of entries) {
-        const root = await stat(`${path}/${token}`, options);
-        stats.push(root && { ...root, snapshotName: snapshots.nameOf(token) });
-      }
-      return stats;
-    },
-    async open(path, options) {
-      if (!isInSnapshot(path)) return vfs.open(path, options);
-      return readOnlyFile(path, await routed.open(path, { ...options, write: false }));
-    },
-  };
+
+  /** Its files would inherit from the share's root, and what was private then would be open. */
+  private async predatesAcls(root: string): Promise<boolean> {
+    return (await super.descriptor(root)) === null && (await readDescriptor(this.inner, "")) !== null;
+  }
+
+  override async *names(path: string, options?: ListOptions): AsyncIterable<readonly string[]> {
+    if (path === SNAPSHOTS) yield await this.snapshots.list();
+    else yield* super.names(path, options);
+  }
+
+  override async descriptor(path: string): Promise<Uint8Array | null> {
+    if (path === SNAPSHOTS) return readDescriptor(this.inner, "");
+    if (isInSnapshot(path) && (await this.predatesAcls(path.split("/", 2).join("/")))) return UNREADABLE;
+    return super.descriptor(path);
+  }
+
+  override list(path: string, after: string, limit: number, options?: ListOptions) {
+    return path === SNAPSHOTS
+      ? page(this.names(path), after, limit)
+      : super.list(path, after, limit, options);
+  }
+
+  override async statAll(path: string, entries: readonly string[], options?: ListOptions) {
+    if (!isInSnapshot(path)) return this.inner.statAll(path, entries, options);
+    if (path !== SNAPSHOTS)
+      return (await super.statAll(path, entries, options)).map((each) => inSnapshot(path, each));
+    const stats = [];
+    for (const token of entries) {
+      const root = await this.stat(`${path}/${token}`, options);
+      stats.push(root && { ...root, snapshotName: this.snapshots.nameOf(token) });
+    }
+    return stats;
+  }
+
+  override open(path: string, options: OpenOptions): Promise<VfsFile> {
+    if (!isInSnapshot(path)) return this.inner.open(path, options);
+    return super.open(path, { ...options, write: false }).then((file) => readOnlyFile(path, file));
+  }
 }
 
 export function writeProtected(path: string): HoldfastError {

@@ -9,12 +9,13 @@ import type { Random } from "../runtime/api.js";
 import { closing } from "../runtime/closing.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { fileOfStream, parentOf, STREAMS } from "../wire/paths.js";
-import type { Vfs, VfsStat } from "./api.js";
+import type { ListOptions, StatOptions, Vfs, VfsAttributes, VfsStat } from "./api.js";
+import type { CallKind, Use } from "./forwarding.js";
 import { type StreamsAttribute, streamsAttribute, type StreamsLink } from "./metadata.js";
 import { ABSENT, removeDirectoryTree, statIfThere, unless } from "./names.js";
 import { isClientName } from "./paths.js";
 import type { PosixVfs } from "./posix-vfs.js";
-import { type Route, routedVfs } from "./routed-vfs.js";
+import { RoutedVfs } from "./routed-vfs.js";
 
 const ID_BYTES = 16;
 const SHARED = ".shared";
@@ -29,70 +30,93 @@ export async function withStreams(vfs: Vfs, posix: PosixVfs, random: Random | nu
     throw new HoldfastError(ErrorCode.SHARE_UNAVAILABLE, "named streams need the package koffi", {
       next: "npm install --include=optional",
     });
-  return streamsVfs(vfs, new StreamStore(posix, attribute, random));
+  return new StreamsVfs(vfs, new StreamStore(posix, attribute, random));
 }
 
-function streamsVfs(vfs: Vfs, store: StreamStore): Vfs {
-  const route: Route = async (path, kind, use) => {
+class StreamsVfs extends RoutedVfs {
+  constructor(
+    inner: Vfs,
+    private readonly store: StreamStore,
+  ) {
+    super(inner);
+  }
+
+  protected isRouted(path: string): boolean {
+    return isRouted(path);
+  }
+
+  protected async route<T>(path: string, kind: CallKind, use: Use<T>): Promise<T> {
     const { file, rest } = split(path);
-    const id = kind === "change" ? await store.provide(file) : await store.find(file);
-    return use(vfs, directoryOf(id) + rest);
-  };
-  const routed = routedVfs(vfs, isRouted, route, (directory) => streamsVfs(directory, store));
-  /** A file without streams has an empty directory of them. */
-  const orEmpty = <T>(path: string, result: Promise<T>, empty: T) =>
-    isRouted(path)
-      ? result.catch((error: unknown) => (isAbsent(error) ? empty : Promise.reject(error)))
-      : result;
-  const removing = async (path: string, remove: () => Promise<void>) => {
-    const owned = isRouted(path) ? null : await store.ownedBy(path);
-    await remove();
-    if (owned !== null) await store.remove(owned);
-  };
-  return {
-    ...routed,
-    async stat(path, options) {
-      const stat = await orEmpty(path, routed.stat(path, options), null);
+    const id = kind === "change" ? await this.store.provide(file) : await this.store.find(file);
+    return use(this.inner, directoryOf(id) + rest);
+  }
+
+  protected around(directory: Vfs): Vfs {
+    return new StreamsVfs(directory, this.store);
+  }
+
+  override stat(path: string, options?: StatOptions): Promise<VfsStat | null> {
+    if (!isRouted(path)) return this.inner.stat(path, options);
+    return orEmpty(path, super.stat(path, options), null).then(async (stat) => {
       const file = fileOfStream(path);
-      const ofFile =
-        stat === null || file === null || !isRouted(path)
-          ? null
-          : await vfs.stat(file, { posix: !!options?.posix });
+      const ofFile = stat && file !== null && (await this.inner.stat(file, { posix: !!options?.posix }));
       return stat && ofFile ? asStreamOf(ofFile, stat) : stat;
-    },
-    list(path, after, limit, options) {
-      if (!isRouted(path)) return vfs.list(path, after, limit, options);
-      // Most files have no streams, and the storage need not be asked for them.
-      const list = route(path, "lookup", async (there, stored) =>
-        stored === directoryOf(NO_ID) ? NO_NAMES : there.list(stored, after, limit, options),
-      );
-      return orEmpty(path, list, NO_NAMES);
-    },
-    async *names(path, options) {
-      try {
-        yield* routed.names(path, options);
-      } catch (error) {
-        if (!isRouted(path) || !isAbsent(error)) throw error;
-      }
-    },
-    statAll: (path, names, options) =>
-      orEmpty(
-        path,
-        routed.statAll(path, names, options),
-        names.map(() => null),
-      ),
-    setAttributes(path, attributes) {
-      const isStream = isRouted(path) && isClientName(path.slice(parentOf(path).length + 1));
-      return routed.setAttributes(isStream ? (fileOfStream(path) ?? path) : path, attributes);
-    },
-    unlink: (path) => removing(path, () => routed.unlink(path)),
-    removeDirectory: (path) => removing(path, () => routed.removeDirectory(path)),
-    async rename(from, to) {
-      const replaced = isRouted(to) ? null : await store.ownedBy(to);
-      await routed.rename(from, to);
-      if (replaced !== null && !(await store.inherit(to, replaced))) await store.remove(replaced);
-    },
-  };
+    });
+  }
+
+  override list(path: string, after: string, limit: number, options?: ListOptions) {
+    if (!isRouted(path)) return this.inner.list(path, after, limit, options);
+    // Most files have no streams, and the storage need not be asked for them.
+    const list = this.route(path, "lookup", async (there, stored) =>
+      stored === directoryOf(NO_ID) ? NO_NAMES : there.list(stored, after, limit, options),
+    );
+    return orEmpty(path, list, NO_NAMES);
+  }
+
+  override async *names(path: string, options?: ListOptions): AsyncIterable<readonly string[]> {
+    try {
+      yield* super.names(path, options);
+    } catch (error) {
+      if (!isRouted(path) || !isAbsent(error)) throw error;
+    }
+  }
+
+  override statAll(path: string, names: readonly string[], options?: ListOptions) {
+    const none = names.map(() => null);
+    return orEmpty(path, super.statAll(path, names, options), none);
+  }
+
+  override setAttributes(path: string, attributes: VfsAttributes): Promise<void> {
+    const isStream = isRouted(path) && isClientName(path.slice(parentOf(path).length + 1));
+    return super.setAttributes(isStream ? (fileOfStream(path) ?? path) : path, attributes);
+  }
+
+  override unlink(path: string): Promise<void> {
+    return this.removing(path, () => super.unlink(path));
+  }
+
+  override removeDirectory(path: string): Promise<void> {
+    return this.removing(path, () => super.removeDirectory(path));
+  }
+
+  override async rename(from: string, to: string): Promise<void> {
+    const { store } = this;
+    const replaced = isRouted(to) ? null : await store.ownedBy(to);
+    await super.rename(from, to);
+    if (replaced !== null && !(await store.inherit(to, replaced))) await store.remove(replaced);
+  }
+
+  private async removing(path: string, remove: () => Promise<void>): Promise<void> {
+    const owned = isRouted(path) ? null : await this.store.ownedBy(path);
+    await remove();
+    if (owned !== null) await this.store.remove(owned);
+  }
+}
+
+/** A file without streams has an empty directory of them. */
+function orEmpty<T>(path: string, result: Promise<T>, empty: T): Promise<T> {
+  if (!isRouted(path)) return result;
+  return result.catch((error: unknown) => (isAbsent(error) ? empty : Promise.reject(error)));
 }
 
 /** At the root, the name is the directory in which streams are stored. So the root itself has none. */

@@ -5,11 +5,12 @@
 import { lstat, readlink } from "node:fs/promises";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { parentOf } from "../wire/paths.js";
-import type { Vfs, VfsStat } from "./api.js";
+import type { ListOptions, OpenDirectory, StatOptions, Vfs, VfsStat } from "./api.js";
+import { openDirectory } from "./directory.js";
+import { type CallKind, ForwardingVfs, type Use } from "./forwarding.js";
 import { isClientName, rejectReservedAlias } from "./paths.js";
 import { toVfsStat } from "./posix-stat.js";
 import type { PosixVfs } from "./posix-vfs.js";
-import { routedVfs } from "./routed-vfs.js";
 
 /** As Linux's MAXSYMLINKS. */
 export const LINKS_MAX = 40;
@@ -29,7 +30,7 @@ function orNull(error: unknown): null {
 }
 
 /** `root`: the share's absolute path, with which an absolute link has to begin. */
-export function withSymlinks(posix: PosixVfs, root: string, vfs: Vfs = posix): Vfs {
+export function withSymlinks(posix: PosixVfs, root: string): Vfs {
   const linkAt = (path: string) =>
     posix
       .at(path, path, async (name) => {
@@ -85,42 +86,75 @@ export function withSymlinks(posix: PosixVfs, root: string, vfs: Vfs = posix): V
     return { ...shown, readOnly: false, link: { target, fileId: stat.fileId, owners } };
   }
 
-  const plain = routedVfs(
-    vfs,
-    () => false,
-    (path, _, use) => use(vfs, path),
-    (directory) => withSymlinks(posix, root, directory),
-  );
+  return new LinksVfs(posix, { isLink: async (path) => (await linkAt(path)) !== null, stat: statLink });
+}
+
+interface Links {
+  isLink(path: string): Promise<boolean>;
+  stat(path: string, shows: "link" | "target"): Promise<VfsStat | null>;
+}
+
+class LinksVfs extends ForwardingVfs {
+  constructor(
+    private readonly inner: Vfs,
+    private readonly links: Links,
+  ) {
+    super();
+  }
+
+  protected at<T>(path: string, _: CallKind, use: Use<T>): Promise<T> {
+    return use(this.inner, path);
+  }
+
+  openDirectory(path: string): Promise<OpenDirectory> {
+    const opening = openDirectory(this.inner, path);
+    return opening.then(({ vfs, close }) => ({ vfs: new LinksVfs(vfs, this.links), close }));
+  }
+
+  override stat(path: string, options?: StatOptions): Promise<VfsStat | null> {
+    const stat = this.inner.stat(path, options);
+    return options?.posix ? stat : this.orLink(path, stat, () => this.links.stat(path, "link"));
+  }
+
+  override async statAll(path: string, names: readonly string[], options?: ListOptions) {
+    if (options?.posix) return this.inner.statAll(path, names, options);
+    const stats = [...(await this.inner.statAll(path, names))];
+    for (const [i, name] of names.entries()) {
+      if (stats[i] !== null) continue;
+      const stat = await this.links.stat(path === "" ? name : `${path}/${name}`, "target");
+      stats[i] = stat?.link ? stat : null;
+    }
+    return stats;
+  }
+
+  /** A link to a directory is deleted like an empty directory; what it leads to stays. */
+  override list(path: string, after: string, limit: number, options?: ListOptions) {
+    return this.orLink(path, this.inner.list(path, after, limit, options), () => ({
+      names: [],
+      more: false,
+    }));
+  }
+
+  override async *names(path: string, options?: ListOptions): AsyncIterable<readonly string[]> {
+    try {
+      yield* this.inner.names(path, options);
+    } catch (error) {
+      if (!(await this.links.isLink(path))) throw error;
+    }
+  }
+
+  override unlisted(path: string): Promise<readonly string[]> {
+    return this.orLink(path, this.inner.unlisted(path), () => []);
+  }
+
+  override removeDirectory(path: string): Promise<void> {
+    return this.orLink(path, this.inner.removeDirectory(path), () => this.inner.unlink(path));
+  }
+
   /** `instead` if the call has failed because the path is a link. */
-  const orLink = <T>(path: string, call: Promise<T>, instead: () => T | Promise<T>) =>
-    call.catch(async (error: unknown) => ((await linkAt(path)) === null ? Promise.reject(error) : instead()));
-  return {
-    ...plain,
-    stat: (path, options) =>
-      options?.posix
-        ? plain.stat(path, options)
-        : orLink(path, plain.stat(path, options), () => statLink(path, "link")),
-    async statAll(path, names, options) {
-      if (options?.posix) return plain.statAll(path, names, options);
-      const stats = [...(await plain.statAll(path, names))];
-      for (const [i, name] of names.entries()) {
-        if (stats[i] !== null) continue;
-        const stat = await statLink(path === "" ? name : `${path}/${name}`, "target");
-        stats[i] = stat?.link ? stat : null;
-      }
-      return stats;
-    },
-    // A link to a directory is deleted like an empty directory; what it leads to stays.
-    list: (path, after, limit, options) =>
-      orLink(path, plain.list(path, after, limit, options), () => ({ names: [], more: false })),
-    async *names(path, options) {
-      try {
-        yield* plain.names(path, options);
-      } catch (error) {
-        if ((await linkAt(path)) === null) throw error;
-      }
-    },
-    unlisted: (path) => orLink(path, plain.unlisted(path), () => []),
-    removeDirectory: (path) => orLink(path, plain.removeDirectory(path), () => plain.unlink(path)),
-  };
+  private orLink<T>(path: string, call: Promise<T>, instead: () => T | Promise<T>): Promise<T> {
+    return call.catch(async (error: unknown) =>
+      (await this.links.isLink(path)) ? instead() : Promise.reject(error),
+    );
+  }
 }

@@ -19,7 +19,9 @@ export interface Thread {
 }
 
 interface Lane {
-  readonly claim: Claim;
+  readonly group: Group;
+  readonly name: string;
+  readonly max: number;
   running: number;
   readonly waiting: (() => void)[];
 }
@@ -62,39 +64,44 @@ export function threadsForShares(poolSize: string | undefined): number {
  */
 export class ThreadBudget {
   private running = 0;
+  private waiting = 0;
   private readonly groups = new Map<string, Group>();
 
   constructor(private readonly threads: number) {}
 
   /** A thread for a call into a share, in the lane of its file. */
   acquireFor(group: string, share: string, { path, isOpen }: VfsCall): Thread {
-    if (isOpen) return this.acquire({ group, lane: `open ${share}/${path}`, laneMax: ON_DESCRIPTORS_MAX });
-    const load = this.load(group);
+    const of = this.group(group);
+    if (isOpen) return this.inLane(of, `open ${share}/${path}`, ON_DESCRIPTORS_MAX);
+    const load = this.load(of);
     const place = load < BY_DIRECTORY_FROM ? `name ${share}/${path}` : `directory ${share}/${parentOf(path)}`;
-    return this.acquire({ group, lane: load < AS_ONE_FROM ? place : "names", laneMax: BY_NAME_MAX });
+    return this.inLane(of, load < AS_ONE_FROM ? place : "names", BY_NAME_MAX);
   }
 
-  acquire(claim: Claim): Thread {
-    const group = this.group(claim.group);
-    const lane = group.lanes.get(claim.lane) ?? { claim, running: 0, waiting: [] };
-    group.lanes.set(claim.lane, lane);
+  acquire({ group, lane, laneMax }: Claim): Thread {
+    return this.inLane(this.group(group), lane, laneMax);
+  }
+
+  private inLane(group: Group, name: string, max: number): Thread {
+    const lane = group.lanes.get(name) ?? { group, name, max, running: 0, waiting: [] };
+    group.lanes.set(name, lane);
     const release = () => {
-      this.count(group, lane, -1);
-      review(group, lane);
-      this.admitWaiting();
+      this.count(lane, -1);
+      review(lane);
+      if (this.waiting > 0) this.admitWaiting();
     };
-    if (lane.running < claim.laneMax && this.hasCapacity(group)) {
-      this.count(group, lane, 1);
+    if (lane.running < max && this.hasCapacity(group)) {
+      this.count(lane, 1);
       return { turn: null, release };
     }
     const turn = new Promise<void>((resolve) => lane.waiting.push(resolve));
-    review(group, lane);
+    this.waiting += 1;
+    review(lane);
     return { turn, release };
   }
 
   /** How much of the threads that a group may have now it holds: from 0 to about 1. */
-  private load(name: string): number {
-    const { running } = this.group(name);
+  private load({ running }: Group): number {
     const most = ((this.threads - this.running + running) * TAKEN_PER_FREE) / (TAKEN_PER_FREE + 1);
     return running === 0 ? 0 : running / most;
   }
@@ -109,9 +116,9 @@ export class ThreadBudget {
     return group.running < TAKEN_PER_FREE * (this.threads - this.running);
   }
 
-  private count(group: Group, lane: Lane, change: number): void {
+  private count(lane: Lane, change: number): void {
     this.running += change;
-    group.running += change;
+    lane.group.running += change;
     lane.running += change;
   }
 
@@ -119,16 +126,18 @@ export class ThreadBudget {
     for (const group of this.groups.values())
       for (const lane of group.ready) {
         if (!this.hasCapacity(group)) break;
-        this.count(group, lane, 1);
+        this.count(lane, 1);
+        this.waiting -= 1;
         lane.waiting.shift()?.();
         // To the end of the line.
         group.ready.delete(lane);
-        review(group, lane);
+        review(lane);
       }
   }
 }
 
-function review(group: Group, lane: Lane): void {
-  if (lane.waiting.length > 0 && lane.running < lane.claim.laneMax) group.ready.add(lane);
-  if (lane.waiting.length === 0 && lane.running === 0) group.lanes.delete(lane.claim.lane);
+function review(lane: Lane): void {
+  const { group, waiting, running } = lane;
+  if (waiting.length > 0 && running < lane.max) group.ready.add(lane);
+  if (waiting.length === 0 && running === 0) group.lanes.delete(lane.name);
 }

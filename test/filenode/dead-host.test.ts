@@ -31,7 +31,7 @@ async function started(version?: number) {
       return hangs && [...changedByN1].some(isHeld) ? new Promise(() => {}) : undefined;
     });
     const nodeDirectory = () => `.holdfast/node-${name}`;
-    return world.start(name, { vfs: { ...gated(storage), nodeDirectory } });
+    return world.start(name, { vfs: Object.assign(gated(storage), { nodeDirectory }) });
   };
   const [n1, n2] = [await start("n1"), await start("n2")];
   const alice = await TestClient.make(1).open(n1);

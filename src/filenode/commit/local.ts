@@ -1,5 +1,5 @@
 /** What a node does under a directory delegation, without waiting for the log (deferred-commits.md C9). */
-import type { Vfs, VfsFile, VfsStat } from "../../vfs/api.js";
+import type { Vfs, VfsStat } from "../../vfs/api.js";
 import { checkSyncable } from "../../vfs/permissions.js";
 import { copyOf } from "../../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
@@ -8,6 +8,7 @@ import { v1 } from "../../wire/index.js";
 import { sameBytes } from "../../wire/same-bytes.js";
 import type { NodeCore } from "../core.js";
 import { outcomeClassOf, outcomeOpen } from "../effects/outcome.js";
+import type { OpenedFile } from "../files/handle-file.js";
 import { dropHandle, keepDescriptor, takeHandle } from "../files/handles.js";
 import { idKey } from "../ids.js";
 import type { Resolved } from "../resolution.js";
@@ -75,18 +76,13 @@ async function probeSync(under: Delegation, vfs: Vfs, path: string): Promise<boo
   return under.isSyncable;
 }
 
-interface Created {
-  readonly file: VfsFile;
-  readonly stat: VfsStat;
-}
-
 async function create(
   core: NodeCore,
   session: OwnedSession,
   vfs: Vfs,
   share: string,
   path: string,
-): Promise<Created> {
+): Promise<OpenedFile> {
   const file = await core.writeGateOf(share).run(
     () => core.assertOwner(session),
     () => vfs.create(path),
@@ -122,7 +118,7 @@ function grant(
   open: v1.IOpenHandle,
   granted: v1.IOpenResult,
   fileId: string,
-  created: Created | null,
+  created: OpenedFile | null,
 ): v1.ICommandResult {
   const { kind = null, timeoutMs = 0 } = granted.handle ?? {};
   const result = { ...granted, handle: { ...granted.handle, fileId, volatileId: under.nextNumber } };
@@ -146,7 +142,7 @@ function grant(
   const command = record(core, session, under, use, handle);
   if (handle)
     handle.commitState.delegated = { under, command, result, hasEffects: false, stat: created?.stat ?? null };
-  if (handle && created) keepDescriptor(core, handle, created.file);
+  if (handle && created) keepDescriptor(core, handle, created);
   // The session has left meanwhile.
   else void created?.file.close().catch(() => {});
   return { open: result };

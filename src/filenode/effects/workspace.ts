@@ -22,7 +22,8 @@ import {
 } from "../../vfs/names.js";
 import { readNote, writeNote } from "./notes.js";
 import { outcomeClassOf, TakenBack } from "./outcome.js";
-import { routedVfs } from "../../vfs/routed-vfs.js";
+import type { CallKind, Use } from "../../vfs/forwarding.js";
+import { RoutedVfs } from "../../vfs/routed-vfs.js";
 
 /** A directory that has a `.holdfast`, or a node's directory. */
 export interface Workspace {
@@ -166,13 +167,28 @@ export async function allWorkspaces(share: Vfs): Promise<readonly Workspace[]> {
 export function workspaceAt(share: Vfs, top: string): Workspace {
   if (top === "") return { top, share, vfs: share };
   const directory = isRealm(top) ? `${top}/${EFFECTS_DIRECTORY}` : top;
-  const vfs = routedVfs(
-    share,
-    (path) => `${path}/`.startsWith(`${EFFECTS_DIRECTORY}/`),
-    (path, _, use) => use(share, directory + path.slice(EFFECTS_DIRECTORY.length)),
-    (open) => workspaceAt(open, top).vfs,
-  );
-  return { top, share, vfs };
+  return { top, share, vfs: new WorkspaceVfs(share, directory) };
+}
+
+class WorkspaceVfs extends RoutedVfs {
+  constructor(
+    share: Vfs,
+    private readonly directory: string,
+  ) {
+    super(share);
+  }
+
+  protected isRouted(path: string): boolean {
+    return `${path}/`.startsWith(`${EFFECTS_DIRECTORY}/`);
+  }
+
+  protected route<T>(path: string, _: CallKind, use: Use<T>): Promise<T> {
+    return use(this.inner, this.directory + path.slice(EFFECTS_DIRECTORY.length));
+  }
+
+  protected around(open: Vfs): Vfs {
+    return new WorkspaceVfs(open, this.directory);
+  }
 }
 
 /** The directories above `path`, nearest first, without the root. */

@@ -16,12 +16,11 @@ export class UnsyncedWrites {
   }
 
   /** Runs an fsync. It covers the writes that had ended before it began. */
-  async cover<T>(sync: () => Promise<T>): Promise<T> {
+  async cover(sync: () => Promise<unknown>): Promise<void> {
     const { written } = this;
     try {
-      const result = await sync();
+      await sync();
       this.synced = Math.max(this.synced, written);
-      return result;
     } catch (error) {
       this.mayBeLost(error);
       throw error;

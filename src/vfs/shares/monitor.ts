@@ -154,7 +154,7 @@ export class ShareMonitor implements GroupMember, Probed {
     // A share that is removed meanwhile has to end its operations in flight.
     const admit = () => (this.isSuspended && !this.isStopped ? this.rejectCall() : this.admit());
     const gate = shareGate(root, { budget, group: () => this.device }, { name, lease, changes, admit });
-    return { ...gate, nodeDirectory: () => this.probe.nodeDirectory };
+    return Object.assign(gate, { nodeDirectory: () => this.probe.nodeDirectory });
   }
 
   /** The first check of the share on this mount is in progress, and not overdue. */
@@ -200,8 +200,7 @@ export class ShareMonitor implements GroupMember, Probed {
 
   /** No call gets ahead of the tree's mark: a later start without the setting would open a tree that has none. */
   private admit(): Promise<void> | null {
-    const mark = () => this.probe.mark();
-    return this.admission.admit()?.then(async () => void (await mark())) ?? mark();
+    return this.admission.admit()?.then(async () => void (await this.probe.mark())) ?? this.probe.mark();
   }
 
   /** Clients repeat the call until their timeout, and keep their session for the other shares. */

@@ -65,14 +65,15 @@ class Hosts {
       return run();
     });
     const kept = new Map<string, ReturnType<Vfs["stat"]>>();
+    const statNow = vfs.stat.bind(vfs);
     const stat: Vfs["stat"] = (path) => {
-      if (place.mountId !== "caching") return vfs.stat(path);
+      if (place.mountId !== "caching") return statNow(path);
       const entry = `${path} ${Math.floor(this.time.nowMs / 1_000)}`;
-      const found = kept.get(entry) ?? vfs.stat(path);
+      const found = kept.get(entry) ?? statNow(path);
       kept.set(entry, found);
       return found;
     };
-    return { ...vfs, stat, place: async () => place, close: async () => {} };
+    return Object.assign(vfs, { stat, place: async () => place, close: async () => {} });
   }
 
   private startShares(node: string): Promise<void>[] {
