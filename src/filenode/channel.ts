@@ -131,8 +131,19 @@ export class Channel implements SessionChannel {
   private async respond(request: v1.IFileRequest, scope: CallScope): Promise<v1.IFileResponse> {
     const id = request.id ?? 0;
     const responded = this.core.pauses.begin(this.owned?.id ?? 0, request);
+    let call: Call | undefined;
     try {
-      return copyOf(await this.run(request, id, scope), { id });
+      const own = this.onConnection(request);
+      if (own !== null) return copyOf(own instanceof Promise ? await own : own, { id });
+      call = this.begin(this.sessionFor(request), request, id, scope);
+      const running = dispatch(this.core, call, request);
+      const reply = await (call.deadlineMs === undefined
+        ? running
+        : this.before(call, running, !!request.lock));
+      // A reconnect is part of the failover, not the client's first real call.
+      if (!request.reconnect) this.core.pauses.noteResponse(call.session.id);
+      this.core.rejectedOpens.served(call.session.id, request);
+      return copyOf(reply, { id });
     } catch (thrown) {
       const error = this.detail(thrown);
       if (this.owned === null) return { id, error };
@@ -140,6 +151,7 @@ export class Channel implements SessionChannel {
       this.core.pauses.noteRejection(this.owned.id, error);
       return { id, error };
     } finally {
+      if (this.calls.get(id) === call) this.calls.delete(id);
       responded?.();
     }
   }
@@ -190,7 +202,8 @@ export class Channel implements SessionChannel {
     session.silence = limitMs === 0 ? null : new Silence(this.core.options.runtime, limitMs, onSilent);
   }
 
-  private run(request: v1.IFileRequest, id: number, scope: CallScope): Promise<Reply> | Reply {
+  /** Serves the requests that concern the connection itself. Null: it is a call of the session. */
+  private onConnection(request: v1.IFileRequest): Promise<Reply> | Reply | null {
     (this.owned?.peer ?? this.peer).checkIdentity?.();
     if (this.owned !== null && !request.reconnect) heardFrom(this.core, this.owned);
     this.owned?.silence?.heard();
@@ -201,22 +214,16 @@ export class Channel implements SessionChannel {
     if (request.ping) return request.ping.connected ? this.noteConnection(request) : this.ping();
     if (request.attach) return this.attach(request.attach);
     if (request.cancel) return this.cancel(request.cancel);
+    if (!request.pauseReport) return null;
+    this.core.pauses.reported(this.sessionFor(request).id, request.pauseReport.gapUs ?? 0);
+    return { done: {} };
+  }
+
+  private sessionFor(request: v1.IFileRequest): OwnedSession {
     const session = this.attached(request);
     if (request.silenceLimitMs)
       this.limitSilence(session, Math.min(request.silenceLimitMs, limits.handleTimeoutMsMax));
-    if (request.pauseReport) {
-      this.core.pauses.reported(session.id, request.pauseReport.gapUs ?? 0);
-      return { done: {} };
-    }
-    if (this.calls.size >= this.core.limits.callsPerChannelMax)
-      throw new HoldfastError(
-        ErrorCode.OVERLOADED,
-        `${this.calls.size} calls of this connection are in flight`,
-        {
-          retryAfterMs: 20,
-        },
-      );
-    return this.runCall(session, request, id, scope);
+    return session;
   }
 
   // With a session it checks that session: a client that hears "alive" from a node which has lost it would
@@ -340,27 +347,11 @@ export class Channel implements SessionChannel {
     return session;
   }
 
-  private async runCall(
-    session: OwnedSession,
-    request: v1.IFileRequest,
-    id: number,
-    scope: CallScope,
-  ): Promise<Reply> {
-    const call = this.begin(session, request, id, scope);
-    try {
-      const running = dispatch(this.core, call, request);
-      const reply =
-        call.deadlineMs === undefined ? await running : await this.before(call, running, !!request.lock);
-      // A reconnect is part of the failover, not the client's first real call.
-      if (!request.reconnect) this.core.pauses.noteResponse(session.id);
-      this.core.rejectedOpens.served(session.id, request);
-      return reply;
-    } finally {
-      if (this.calls.get(id) === call) this.calls.delete(id);
-    }
-  }
-
   private begin(session: OwnedSession, request: v1.IFileRequest, id: number, scope: CallScope): Call {
+    if (this.calls.size >= this.core.limits.callsPerChannelMax) {
+      const message = `${this.calls.size} calls of this connection are in flight`;
+      throw new HoldfastError(ErrorCode.OVERLOADED, message, { retryAfterMs: 20 });
+    }
     const context = request.context;
     const deadline = request.deadlineMs ?? 0;
     const isHashed = context?.request && !this.peer.isFrontEnd && this.core.has("storedRejections");

@@ -302,32 +302,31 @@ export class NodeCore {
    * tables, so that no later event overtakes it.
    */
   execute(command: v1.ICommand, deadlineMs?: number, take?: Take): Promise<v1.ICommandResult> {
-    return this.applied((taken) => this.options.coordinator.execute(command, deadlineMs, taken), take);
+    return this.options.coordinator.execute(command, deadlineMs, this.taking(take)).then(unlessError);
   }
 
   /** The same for a command whose mode is "defer" (`commit/policy.ts`). */
   defer(session: OwnedSession, command: v1.ICommand, take?: Take): Promise<v1.ICommandResult> {
-    return this.applied((taken) => this.deferred.defer(session.id, command, taken), take);
+    return this.deferred.defer(session.id, command, this.taking(take)).then(unlessError);
   }
 
-  /** The same for the use or the close of a sole handle. Under a delegation it may wait longer. */
-  deferFor(handle: OpenHandle, command: v1.ICommand): Promise<v1.ICommandResult> {
-    const { session } = handle;
-    if (!this.delegations.covers(session, handle)) return this.defer(session, command);
-    return this.applied((taken) => this.deferred.linger(session.id, command, taken));
+  /** Defers the use or the close of a sole handle. Under a delegation it may wait longer. It never rejects. */
+  deferFor(handle: OpenHandle, command: v1.ICommand): Promise<unknown> {
+    const how = this.delegations.covers(handle.session, handle) ? "linger" : "defer";
+    return this.deferred[how](handle.session.id, command, this.taking());
   }
 
-  private async applied(
-    send: (take: Take) => Promise<v1.ICommandResult>,
-    take?: Take,
-  ): Promise<v1.ICommandResult> {
-    const result = await send((response) => {
+  private taking(take?: Take): Take {
+    return (response) => {
       this.noteRevision(response.revision);
       if (!response.error) take?.(response);
-    });
-    if (result.error) throw (result.revision ? StateError : HoldfastError).fromDetail(result.error);
-    return result;
+    };
   }
+}
+
+function unlessError(result: v1.ICommandResult): v1.ICommandResult {
+  if (result.error) throw (result.revision ? StateError : HoldfastError).fromDetail(result.error);
+  return result;
 }
 
 /** The state has applied a command, and rejected it. Any other error of a command comes from its way to the log. */

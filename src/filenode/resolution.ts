@@ -42,6 +42,8 @@ export interface Wanted {
   readonly replaces?: boolean;
   /** Access that the caller has to an existing file whatever its ACL says. */
   readonly holds?: ((path: string) => Promise<number>) | undefined;
+  /** The call removes, moves or replaces the name. A POSIX session that has no permissions to check then gets a bare stat. */
+  readonly isForName?: boolean;
   /** The path is the request's `targetPath`. */
   readonly isTarget?: boolean;
   /** The path may be the share's root. */

@@ -18,6 +18,16 @@ const READS =
   access.readData | access.execute | access.genericRead | access.genericExecute | access.genericAll;
 const WRITES = access.writeData | access.appendData | access.genericWrite | access.genericAll;
 
+/** False: the node may do all that the open asks for, and `permittedOpen` would return it as it is. */
+export function mayBeDenied(stat: OwnedStat, { deleteOnClose }: v1.IOpenRequest): boolean {
+  return !!deleteOnClose || !isOwnAndReadable(stat);
+}
+
+/** The read-only attribute is judged by the state. */
+function isOwnAndReadable({ foreign, mode }: OwnedStat): boolean {
+  return !foreign && (mode & OWNER_READS) !== 0;
+}
+
 /**
  * What an open of something that exists may ask of the state. Throws ACCESS_DENIED for data that the node may not read or write, and
  * for a delete-on-close that it could not carry out. MAXIMUM_ALLOWED is reduced instead.
@@ -31,8 +41,7 @@ export async function permittedOpen(
   // That is a name collision, whichever user owns the file.
   if (request.disposition === v1.Disposition.CREATE) return request;
   if (request.deleteOnClose) await checkDeletable(vfs, path, stat);
-  // The read-only attribute is judged by the state.
-  if (!stat.foreign && (stat.mode & OWNER_READS) !== 0) return request;
+  if (isOwnAndReadable(stat)) return request;
   const asked = request.desiredAccess ?? 0;
   // The right to add to a directory is checked when something is added.
   const writes = !stat.directory && (asked & WRITES) !== 0;

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { promises } from "node:fs";
+import fs, { promises } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { constants, tmpdir } from "node:os";
 import { join } from "node:path";
@@ -19,13 +19,13 @@ describe("what the storage refuses", () => {
 });
 
 describe("a lookup that fails with ENOMEM", () => {
-  const { lstat } = promises;
+  const { lstat } = fs;
   let root: string;
   let vfs: PosixVfs;
   let failures = 0;
 
   function useLstat(replacement: unknown): void {
-    Object.assign(promises, { lstat: replacement });
+    Object.assign(fs, { lstat: replacement });
     syncBuiltinESMExports();
   }
 
@@ -33,12 +33,9 @@ describe("a lookup that fails with ENOMEM", () => {
     root = await promises.mkdtemp(join(tmpdir(), "holdfast-enomem-"));
     await promises.writeFile(join(root, "short-of-memory"), "abc");
     vfs = await PosixVfs.open(root);
-    useLstat((...asked: Parameters<typeof lstat>) =>
-      String(asked[0]).endsWith("/short-of-memory") && failures-- > 0
-        ? Promise.reject(
-            Object.assign(new Error("lstat"), { code: "ENOMEM", errno: -constants.errno.ENOMEM }),
-          )
-        : lstat(...asked),
+    const noMemory = Object.assign(new Error("lstat"), { code: "ENOMEM", errno: -constants.errno.ENOMEM });
+    useLstat((name: string, options: fs.StatOptions, done: (error: Error | null) => void) =>
+      name.endsWith("/short-of-memory") && failures-- > 0 ? done(noMemory) : lstat(name, options, done),
     );
   });
   after(async () => {

@@ -178,12 +178,22 @@ export async function executeToEnd(
     throw new HoldfastError(ErrorCode.CANCELLED, "cancelled by the client");
   for (;;) {
     const parked: { end?: Promise<v1.ICommandResult | null> } = {};
-    const result = await executeOnce(core, call, command, (response) => {
+    const takeOrPark: Take = (response) => {
       const pendingId = parkedId(response);
       if (pendingId === 0) return take(response);
       call.parkedId = pendingId;
       parked.end = core.pending.wait(pendingId, call.session.id, take);
-    });
+    };
+    const execute = () => core.execute(command, call.deadlineMs, takeOrPark);
+    call.mayBeCommitted = true;
+    let result: v1.ICommandResult;
+    try {
+      result = await core.delegations.logged(call.session, command, execute);
+    } catch (error) {
+      if (error instanceof StateError) noteResult(call, command, { error });
+      throw error;
+    }
+    noteResult(call, command, result);
     const { end } = parked;
     if (end === undefined) return result;
     // The session may have left while the command was in flight, and the event that ends the wait goes to its new owner.
@@ -198,25 +208,6 @@ export async function executeToEnd(
     noteResult(call, command, done);
     if (done.error) throw HoldfastError.fromDetail(done.error);
     return done;
-  }
-}
-
-async function executeOnce(
-  core: NodeCore,
-  call: Call,
-  command: v1.ICommand,
-  take: Take,
-): Promise<v1.ICommandResult> {
-  call.mayBeCommitted = true;
-  try {
-    const result = await core.delegations.logged(call.session, command, () =>
-      core.execute(command, call.deadlineMs, take),
-    );
-    noteResult(call, command, result);
-    return result;
-  } catch (error) {
-    if (error instanceof StateError) noteResult(call, command, { error });
-    throw error;
   }
 }
 
@@ -327,12 +318,17 @@ export async function onHandle<T>(
   let ticket: SequenceTicket | null = null;
   try {
     if (awaitsReclaim(handle)) await reclaimCommitted(core, handle);
-    ticket = await enter(core, call, handle, modifying);
+    const admission = handle.sequence.admit(call.channelSequence, call.replay, modifying);
+    ticket = admission.ticket;
+    if (admission.advanced) await recordUse(core, handle);
+    if (!admission.admitted) throw staleSequence(call, handle);
     if (row.byWriter) await needWriter(core, call, handle);
+    if (row.is === "query") return await withFirstUse(core, handle, operation());
     // Locks and changes go through the log, which records the use of the handle.
-    return await (row.is !== "query"
-      ? handle.commitState.whileInDoubt(operation)
-      : withFirstUse(core, handle, operation));
+    handle.commitState.requestBegun();
+    const result = await operation();
+    handle.commitState.requestSucceeded();
+    return result;
   } finally {
     call.counted.pop();
     handle.running.end();
@@ -343,38 +339,31 @@ export async function onHandle<T>(
 /** After these a stat of the descriptor tells all that has changed. */
 const KEEP_ATTRIBUTES: ReadonlySet<HandleCall> = new Set(["write", "rename", "setDeletePending"]);
 
-async function enter(
-  core: NodeCore,
-  call: Call,
-  handle: OpenHandle,
-  modifying: boolean,
-): Promise<SequenceTicket> {
-  const admission = handle.sequence.admit(call.channelSequence, call.replay, modifying);
-  if (admission.advanced) await recordUse(core, handle);
-  if (!admission.admitted)
-    throw new HoldfastError(
-      ErrorCode.FILE_NOT_AVAILABLE,
-      `${handle.path}: channel sequence ${call.channelSequence} is stale or an older request still runs (now ${handle.sequence.current})`,
-      { retryAfterMs: 50 },
-    );
-  return admission.ticket;
+function staleSequence({ channelSequence }: Call, { path, sequence }: OpenHandle): HoldfastError {
+  return new HoldfastError(
+    ErrorCode.FILE_NOT_AVAILABLE,
+    `${path}: channel sequence ${channelSequence} is stale or an older request still runs (now ${sequence.current})`,
+    { retryAfterMs: 50 },
+  );
 }
 
-async function withFirstUse<T>(core: NodeCore, handle: OpenHandle, operation: () => Promise<T>): Promise<T> {
-  if (!handle.record.replayEligible) return operation();
-  const [result] = await Promise.all([operation(), firstUse(core, handle)]);
-  return result;
+function withFirstUse<T>(core: NodeCore, handle: OpenHandle, running: Promise<T>): Promise<T> {
+  const used = firstUse(core, handle);
+  return used === null ? running : Promise.all([running, used]).then(([result]) => result);
 }
 
-/** The first use of a handle shows that the client saw its create's reply: it cannot be replayed any more. */
-export function firstUse(core: NodeCore, handle: OpenHandle): Promise<void> {
-  if (!handle.record.replayEligible) return NOTHING_TO_RECORD;
+/**
+ * The first use of a handle shows that the client saw its create's reply: it cannot be replayed any more. Null: the call need not
+ * wait for a record of that.
+ */
+export function firstUse(core: NodeCore, handle: OpenHandle): Promise<void> | null {
+  if (!handle.record.replayEligible) return null;
   const mode = modeOf(core, "firstUse", handle);
   if (mode !== "await") {
     handle.record = { ...handle.record, replayEligible: false };
     if (mode === "local") useLocally(core, handle);
-    else core.deferFor(handle, useCommand(handle)).catch(() => {});
-    return NOTHING_TO_RECORD;
+    else void core.deferFor(handle, useCommand(handle));
+    return null;
   }
   handle.use ??= recordUse(core, handle).then(
     () => {
@@ -387,8 +376,6 @@ export function firstUse(core: NodeCore, handle: OpenHandle): Promise<void> {
   );
   return handle.use;
 }
-
-const NOTHING_TO_RECORD = Promise.resolve();
 
 async function recordUse(core: NodeCore, handle: OpenHandle): Promise<void> {
   await core.execute(useCommand(handle));

@@ -1,11 +1,9 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
-import { closeDirectories } from "../resolve.js";
 import { dropSession } from "../sessions/load-session.js";
-import { rejectWhileFrozen } from "../sessions/release.js";
 import { callForAttributes } from "./attribute-handle.js";
-import { whileNotInFlight, type Call, rejectWhileEnding, type Reply } from "./call.js";
+import { whileNotInFlight, type Call, type Reply } from "./call.js";
 import { checkTime, setInfoCall, statCall } from "./info.js";
 import { spaceCall } from "./space.js";
 import { fetchCall } from "./fetch.js";
@@ -15,7 +13,7 @@ import { ackLeaseCall, lockCall, posixLockCall, testLockCall } from "./lock.js";
 import { downgradeCall } from "./downgrade.js";
 import { linkCall, makeDirectoryCall, removeCall, renameCall } from "./names.js";
 import { setAttributesCall } from "./posix-attributes.js";
-import { discountHiddenNames, locateCall, mknodCall, symlinkCall } from "./posix-names.js";
+import { discountHiddenNames, locateCall, mayHaveHiddenName, mknodCall, symlinkCall } from "./posix-names.js";
 import { checkFileOfHandle, handleStateCall, setClientRecordCall } from "./posix-state.js";
 import { targetOf } from "./target.js";
 import { removeTreeCall } from "./remove-tree.js";
@@ -32,39 +30,32 @@ import { serve } from "./serve.js";
 import { setHandleCall } from "./set-handle.js";
 import { allocateCall, rangesCall, zeroCall } from "./sparse.js";
 
-/** Dispatches a request to its handler. The most frequent kinds come first. */
-export async function dispatch(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Reply> {
-  rejectWhileFrozen(core, call.session);
-  if (!request.closeSession) rejectWhileEnding(call.session);
-  call.session.running.begin();
-  call.counted.push(call.session.running);
-  if (!request.read && (!request.write || request.write.append)) call.session.calls.add(call);
-  core.nfsRecalls.began(call);
-  try {
-    const handler = call.session.record.posix ? runPosix : run;
-    return await serve(core, call, () => handler(core, call, authorize(core, call, request)));
-  } finally {
-    core.nfsRecalls.ended(call);
-    closeDirectories(call);
-    call.session.calls.delete(call);
-    call.session.running.end();
-  }
+/** Dispatches a request to its handler. */
+export function dispatch(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Reply> {
+  return serve(core, call, request, runAuthorized);
 }
 
-async function runPosix(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Reply> {
+function runAuthorized(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Reply> | Reply {
+  return (call.session.record.posix ? runPosix : run)(core, call, authorize(core, call, request));
+}
+
+function runPosix(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Reply> | Reply {
   if (call.expected?.fileId) checkFileOfHandle(call, request);
-  if (request.write || request.read) return run(core, call, request);
+  // Their replies describe no file.
+  if (request.write || request.read || request.posixLock || request.handleState)
+    return run(core, call, request);
   const share = targetOf(call.session, call.channel, request)?.share ?? "";
   checkTime((request.open ?? request.makeDirectory ?? request.setAttributes)?.posix?.created);
   const addChangeAttribute = core.changeAttributes.begin();
-  const reply = await run(core, call, request);
-  const one = (reply.stat ?? reply.open ?? reply.close)?.info;
-  const infos = one ? [one] : (reply.list?.entries ?? []);
-  addChangeAttribute(infos);
-  await discountHiddenNames(core, share, infos);
-  return reply;
+  return Promise.resolve(run(core, call, request)).then((reply) => {
+    const one = (reply.stat ?? reply.open ?? reply.close)?.info;
+    const infos = one ? [one] : (reply.list?.entries ?? []);
+    addChangeAttribute(infos);
+    return infos.some(mayHaveHiddenName) ? discountHiddenNames(core, share, infos).then(() => reply) : reply;
+  });
 }
 
+/** The most frequent kinds come first. */
 function run(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Reply> | Reply {
   const unlogged = callUnlogged(core, call, request) ?? callForAttributes(core, call, request);
   if (unlogged !== null) return unlogged;
@@ -117,9 +108,7 @@ async function closeSessionCall(core: NodeCore, call: Call): Promise<Reply> {
   try {
     // I/O in flight would land after other clients have the files.
     await whileNotInFlight(call, () => session.running.drained());
-    const written = [...session.handles.values()].filter(
-      ({ unsynced }) => unsynced.exist || unsynced.failure,
-    );
+    const written = [...session.handles.values()].filter(({ unsynced }) => !unsynced.isClean);
     failure = (await Promise.all(written.map((handle) => syncForClose(core, handle)))).find(Boolean);
     await core.execute({ closeSession: { fence: session.fence(), request: call.request } }, call.deadlineMs);
   } finally {

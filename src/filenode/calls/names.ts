@@ -22,7 +22,7 @@ import { atPath } from "../files/locate.js";
 import { quoted } from "../../wire/shell.js";
 import { checkStillRemovable, isKeptByReadOnly, labelsFor } from "./modes.js";
 
-export const DELETES: Wanted = { use: "write", access: access.delete, allowsStream: true };
+export const DELETES: Wanted = { use: "write", access: access.delete, allowsStream: true, isForName: true };
 
 /** Renames what a handle has open, or what a path names. */
 export function renameCall(core: NodeCore, call: Call, request: v1.IRenameRequest): Promise<Reply> {
@@ -168,6 +168,7 @@ function newNameOf(
       creates,
       replaces: true,
       isTarget: true,
+      isForName: true,
     } as const;
     return resolve(core, call, named, wanted, source);
   };
@@ -186,10 +187,12 @@ function newNameOf(
           `${source.path} is a symbolic link to ${targetPath}, which it would destroy`,
         );
     }
-    await modesIn(permissions)?.checkNewName(source, targetPath, isLink);
-    const targetFileId = await (call.session.record.posix
-      ? posixTargetOf({ vfs, share: source.share, path: targetPath, permissions }, source, target, replace)
-      : targetOf(vfs, source, targetPath, target, replace));
+    if (permissions !== null) await modesIn(permissions)?.checkNewName(source, targetPath, isLink);
+    const idOf = (stat: VfsStat) =>
+      call.session.record.posix
+        ? posixTargetOf({ vfs, share: source.share, path: targetPath, permissions }, source, stat, replace)
+        : targetOf(vfs, source, targetPath, stat, replace);
+    const targetFileId = target === null ? "" : await idOf(target);
     const leaves = !source.special && parentOf(targetPath) !== parentOf(source.path);
     return {
       vfs,
@@ -216,10 +219,9 @@ async function targetOf(
   vfs: Vfs,
   { path, fileId, directory }: Source,
   targetPath: string,
-  target: VfsStat | null,
+  target: VfsStat,
   replace: boolean,
 ): Promise<string> {
-  if (target === null) return "";
   if (target.fileId === fileId) return (await sameEntry(vfs, path, targetPath)) ? "" : fileId;
   if (replace && (target.directory || target.readOnly))
     throw new HoldfastError(
@@ -235,10 +237,10 @@ async function targetOf(
 async function posixTargetOf(
   at: Place,
   { path, fileId, directory }: Source,
-  target: VfsStat | null,
+  target: VfsStat,
   replace: boolean,
 ): Promise<string> {
-  if (target === null || !replace) return target?.fileId ?? "";
+  if (!replace) return target.fileId;
   if (target.fileId === fileId) return (await sameEntry(at.vfs, path, at.path)) ? "" : fileId;
   await checkMayGo(at, target, directory).catch((error: unknown) => {
     // The state rejects what was seen of a target that has gone since, and the call begins again.
@@ -372,15 +374,13 @@ export function byPath(
 ): Promise<Reply> {
   return effectCall(core, call, async (seenRevision) => {
     const resolved = await resolve(core, call, request, wanted);
-    return {
-      vfs: resolved.vfs,
-      ...(request.ignoreCase ? { asked: { path: resolved.asked } } : {}),
-      ...(await prepare(resolved)),
+    const known = { vfs: resolved.vfs, ...(request.ignoreCase && { asked: { path: resolved.asked } }) };
+    return Object.assign(known, await prepare(resolved), {
       labels: wanted.creates
         ? await labelsFor(core, call, resolved, wanted.creates === "directory", request)
         : null,
       parentKey: request.parentLeaseKey ?? null,
       seenRevision,
-    };
+    });
   });
 }

@@ -164,7 +164,9 @@ export async function discountHiddenNames(
     }
     info.linkCount = Math.max(0, (info.linkCount ?? 0) - hidden.size);
   };
-  const mayHaveOne = ({ directory, linkCount, name }: v1.IFileInfo) =>
-    !directory && ((linkCount ?? 0) > 1 || isRemoved(name ?? ""));
-  await Promise.all(infos.filter(mayHaveOne).map(correct));
+  await Promise.all(infos.filter(mayHaveHiddenName).map(correct));
+}
+
+export function mayHaveHiddenName({ directory, linkCount, name }: v1.IFileInfo): boolean {
+  return !directory && ((linkCount ?? 0) > 1 || isRemoved(name ?? ""));
 }

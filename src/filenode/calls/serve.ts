@@ -5,24 +5,39 @@
 import { classOf, ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
-import { type Call, rejectCommand, type Reply } from "./call.js";
+import { closeDirectories } from "../resolve.js";
+import { rejectWhileFrozen } from "../sessions/release.js";
+import { type Call, rejectCommand, rejectWhileEnding, type Reply } from "./call.js";
 import { otherCopiesOf, slotOf, storedResponse, useUp } from "./outcome.js";
 
 export async function serve(
   core: NodeCore,
   call: Call,
-  handler: () => Promise<Reply> | Reply,
+  request: v1.IFileRequest,
+  handler: (core: NodeCore, call: Call, request: v1.IFileRequest) => Promise<Reply> | Reply,
 ): Promise<Reply> {
-  core.assertOwner(call.session);
+  const { session } = call;
+  rejectWhileFrozen(core, session);
+  if (!request.closeSession) rejectWhileEnding(session);
+  core.assertOwner(session);
+  session.running.begin();
+  call.counted.push(session.running);
+  if (!request.read && (!request.write || request.write.append)) session.calls.add(call);
+  core.nfsRecalls.began(call);
   let reply: Reply;
   try {
-    reply = await handler();
+    reply = await handler(core, call, request);
   } catch (thrown) {
     reply = await decide(core, call, HoldfastError.from(thrown)).catch((error: unknown) => {
       // A node without a lease may have seen what the next owner has done.
       if (classOf(HoldfastError.from(error).code) === "final") assertMayRespond(core, call);
       throw error;
     });
+  } finally {
+    core.nfsRecalls.ended(call);
+    closeDirectories(call);
+    session.calls.delete(call);
+    session.running.end();
   }
   assertMayRespond(core, call);
   return reply;

@@ -36,7 +36,7 @@ async function notify(core: NodeCore, { session, deadlineMs }: Call, handle: Ope
   const command = { useHandle: { fence: session.fence(), handleId, modified: true } };
   if (modeOf(core, "notification", { handle, breaksLease: !!listingCached }) === "await")
     await core.execute(command, deadlineMs);
-  else core.deferFor(handle, command).catch(() => {});
+  else void core.deferFor(handle, command);
 }
 
 async function setAndSync(

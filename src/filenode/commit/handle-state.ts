@@ -77,11 +77,12 @@ export class CommitState {
     this.delegated.hasEffects = true;
   }
 
-  /** Runs a request that may send a command. After a failure that may still be applied, so the count stays. */
-  async whileInDoubt<T>(request: () => Promise<T>): Promise<T> {
+  /** It may send a command. After a failure that may still be applied, so the count stays. */
+  requestBegun(): void {
     this.inDoubt += 1;
-    const result = await request();
+  }
+
+  requestSucceeded(): void {
     this.inDoubt -= 1;
-    return result;
   }
 }

@@ -17,7 +17,7 @@ export async function releaseSole(core: NodeCore, { id, sessionId }: v1.IHandleR
 export function releaseOwn(core: NodeCore, session: OwnedSession, share: string, fileId: string): void {
   const handle = core.files.find(share, fileId)?.sole;
   if (handle?.session !== session || modeOf(core, "release", handle) === "await") return;
-  core.deferFor(handle, release(session, handle.record.id)).catch(() => {});
+  void core.deferFor(handle, release(session, handle.record.id));
 }
 
 /** Nothing is deferred for the handle from now on. Returns the command that tells the state. */

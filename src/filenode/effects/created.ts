@@ -8,17 +8,21 @@ import { type EffectOutcome, outcomeClassOf } from "./outcome.js";
 const { EFFECT_MKDIR, EFFECT_SYMLINK, EFFECT_MKNOD } = v1.EffectKind;
 const DESCRIBED: ReadonlySet<v1.EffectKind> = new Set([EFFECT_MKDIR, EFFECT_SYMLINK, EFFECT_MKNOD]);
 
+export function isDescribed(core: NodeCore, { posix, kind }: v1.IEffectRecord): boolean {
+  return !!posix && DESCRIBED.has(kind ?? 0) && core.has("describedOutcomes");
+}
+
 /**
  * A POSIX client knows files by their ids, and a new directory or special file has no handle that could tell its id later. So it is
  * described and indexed while the intent still keeps others from renaming or removing it.
  */
 export async function withCreated(
   core: NodeCore,
-  { posix, kind, share, path }: v1.IEffectRecord,
+  { share, path }: v1.IEffectRecord,
   gated: Vfs,
   outcome: EffectOutcome,
 ): Promise<EffectOutcome> {
-  if (!posix || !path || !DESCRIBED.has(kind ?? 0) || !core.has("describedOutcomes")) return outcome;
+  if (!path) return outcome;
   const vfs = asPosix(gated);
   try {
     const stat = await vfs.stat(path);

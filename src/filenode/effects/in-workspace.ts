@@ -27,7 +27,7 @@ import {
   workspacesOf,
 } from "./workspace.js";
 
-export async function performInWorkspace(
+export function performInWorkspace(
   vfs: Vfs,
   effect: Effect,
   data: Uint8Array | undefined,

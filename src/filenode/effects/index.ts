@@ -60,13 +60,13 @@ export function resolveEffect(
 }
 
 /** Removes the temporary names of an effect whose outcome is recorded; without its record, all that it may have. */
-export async function cleanEffect(
+export function cleanEffect(
   vfs: Vfs,
   effectId: number,
   record?: v1.IEffectRecord,
   known?: KnownWorkspaces,
 ): Promise<void> {
-  if (record === undefined || !canBeInPlace(record)) await cleanWorkspaces(vfs, effectId, record, known);
+  return record && canBeInPlace(record) ? Promise.resolve() : cleanWorkspaces(vfs, effectId, record, known);
 }
 
 /**

@@ -60,10 +60,12 @@ export class CaseIndex {
    * share has them, its last component as asked. Throws OBJECT_PATH_NOT_FOUND if a directory is missing.
    */
   async find(vfs: Vfs, path: string, lookup: Lookup): Promise<Found> {
-    const exact = await openDirectory(vfs, parentOf(path))
-      .then((parent) => this.findIn(parent, path, lookup, true))
-      .catch(noPath);
-    return exact ?? this.walk(vfs, path.split("/"), lookup);
+    try {
+      return await this.findIn(await openDirectory(vfs, parentOf(path)), path, lookup, true);
+    } catch (error) {
+      if (!(error instanceof HoldfastError) || error.code !== ErrorCode.OBJECT_PATH_NOT_FOUND) throw error;
+      return this.walk(vfs, path.split("/"), lookup);
+    }
   }
 
   /** Each step starts at the directory of the step before, so the cost is linear in depth. */
@@ -189,9 +191,4 @@ function below(dir: string, name: string): string {
 
 function keyOf(share: string, path: string): string {
   return `${share}:/${path}`;
-}
-
-function noPath(error: unknown): null {
-  if (error instanceof HoldfastError && error.code === ErrorCode.OBJECT_PATH_NOT_FOUND) return null;
-  throw error;
 }

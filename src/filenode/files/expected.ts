@@ -1,5 +1,5 @@
 /** The step of `resolve()` for clients that know files by id (semantics.md P8). */
-import type { StatOptions, Vfs, VfsStat } from "../../vfs/api.js";
+import type { OpenDirectory, StatOptions, Vfs, VfsStat } from "../../vfs/api.js";
 import { openDirectory } from "../../vfs/directory.js";
 import { ABSENT } from "../../vfs/names.js";
 import { errnoOf } from "../../wire/errno.js";
@@ -14,7 +14,7 @@ export interface Expected {
 }
 
 /** Stats a directory that is open in `vfs`. */
-export type StatParent = (vfs: Vfs, path: string) => Promise<VfsStat | null>;
+export type StatParent = (vfs: Vfs, path: string) => Promise<VfsStat | null> | VfsStat;
 
 /** The directory that is checked is the one that stays open, whatever is renamed meanwhile. */
 export function findingExpected(
@@ -24,21 +24,19 @@ export function findingExpected(
   options?: StatOptions,
 ): Find {
   return async (path) => {
-    const orStale = (error: unknown): never => {
-      throw isElsewhere(error) ? staleFileId(fileId || directoryId) : error;
-    };
-    const parent = await openDirectory(vfs, parentOf(path)).catch(orStale);
+    let parent: OpenDirectory | undefined;
+    let isExpected = true;
     try {
-      const parentStat =
-        directoryId === "" ? null : await statParent(parent.vfs, parentOf(path)).catch(orStale);
+      parent = await openDirectory(vfs, parentOf(path));
+      const parentStat = directoryId === "" ? null : await statParent(parent.vfs, parentOf(path));
       if (directoryId !== "" && directoryId !== parentStat?.fileId) throw staleFileId(directoryId);
-      const found = parent.vfs.stat(path, options);
-      const stat = await (fileId === "" ? found : found.catch(orStale));
-      if (fileId !== "" && stat?.fileId !== fileId) throw staleFileId(fileId);
+      isExpected = fileId !== "";
+      const stat = await parent.vfs.stat(path, options);
+      if (isExpected && stat?.fileId !== fileId) throw staleFileId(fileId);
       return { path, stat, parent, parentStat: parentStat ?? undefined };
     } catch (error) {
-      parent.close();
-      throw error;
+      parent?.close();
+      throw isExpected && isElsewhere(error) ? staleFileId(fileId || directoryId) : error;
     }
   };
 }

@@ -20,6 +20,8 @@ export function leaseIdOf({ clientGuid, leaseKey }: Leased): string {
   return leaseKey?.length ? idKey(clientGuid) + idKey(leaseKey) : "";
 }
 
+const NO_APPENDS = Promise.resolve();
+
 /** What this node knows of a file that it has or had open: its own I/O in flight, and what that has to wait for. */
 export class OpenFile<Handle = unknown> {
   /** Handles here. */
@@ -27,7 +29,7 @@ export class OpenFile<Handle = unknown> {
   /** The latest of them that was granted as sole. It may have been recalled or closed since. */
   sole: Handle | null = null;
   /** Appends are given their offsets one after the other. */
-  appends: Promise<unknown> = Promise.resolve();
+  appends: Promise<unknown> = NO_APPENDS;
   /** Grants of leases on the file that this node has heard of; each may have to be broken before the next write. */
   leaseGrants = 1;
   readonly barrier = new WriteBarrier();
@@ -80,7 +82,7 @@ export class OpenFile<Handle = unknown> {
 
   /** Resolves once no I/O is in flight that the present locks would reject: only then does a new lock hold. */
   async settled(): Promise<void> {
-    while (this.anyConflict()) await this.ended.next();
+    while (this.hasConflictingIo) await this.ended.next();
   }
 
   /** Resolves once no write is in flight that ends beyond this offset. */
@@ -99,7 +101,7 @@ export class OpenFile<Handle = unknown> {
     return false;
   }
 
-  private anyConflict(): boolean {
+  get hasConflictingIo(): boolean {
     for (const { handle, offset, length, write } of this.running)
       if (this.lockAgainst(handle, offset, length, write) !== undefined) return true;
     return false;

@@ -46,10 +46,22 @@ export class PageCache {
 
   constructor(private readonly core: Host) {}
 
-  async read(file: VfsFile, of: ReadFile, offset: number, length: number): Promise<Uint8Array> {
+  read(file: VfsFile, of: ReadFile, offset: number, length: number): Promise<Uint8Array> {
     const { cached } = file;
-    const pages = cached && !mayWrite(of) && (await this.pagesOf(file, cached, of));
-    if (!cached || !pages || !this.isPrivate(of, pages)) return file.read(offset, length);
+    return cached && !mayWrite(of)
+      ? this.readCached(file, cached, of, offset, length)
+      : file.read(offset, length);
+  }
+
+  private async readCached(
+    file: VfsFile,
+    cached: CachedReads,
+    of: ReadFile,
+    offset: number,
+    length: number,
+  ): Promise<Uint8Array> {
+    const pages = await this.pagesOf(file, cached, of);
+    if (!pages || !this.isPrivate(of, pages)) return file.read(offset, length);
     const [data, isCurrent] = await Promise.all([
       cached.read(offset, length).catch(() => null),
       of.deniesWrite || this.caughtUp(),

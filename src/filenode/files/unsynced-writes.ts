@@ -11,6 +11,11 @@ export class UnsyncedWrites {
     return this.synced < this.written;
   }
 
+  /** All are on the storage. */
+  get isClean(): boolean {
+    return !this.exist && this.failure === null;
+  }
+
   add(): void {
     this.written += 1;
   }
