@@ -27,13 +27,11 @@ if (why !== null) {
   console.error(why);
   process.exit(2);
 }
-let lab: SystemdLab | undefined;
-// A lab that is still starting ends with this process.
-for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"])
-  process.on(signal, () => void Promise.resolve(lab?.close()).finally(() => process.exit(0)));
+// The hosts end with this process, and their files go with them.
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => process.exit(0));
 console.log("Building the package, and booting the hosts...");
 const deb = await sharedDeb();
-lab = await SystemdLab.create(count);
+const lab = await SystemdLab.create(count);
 lab.give(deb);
 const script = join(lab.network.directory, "on");
 writeFileSync(script, shellScript(lab), { mode: 0o755 });

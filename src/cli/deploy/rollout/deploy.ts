@@ -106,7 +106,7 @@ async function deployCluster(
   const isNew = options.newCluster && uid === "" && !surveyed.some(({ facts }) => facts.hasData);
   // A host that has joined the former cluster would wait to be added to the new one, and the others for it.
   if (isNew && plan.hosts.some(({ join }) => join)) {
-    const initial = plan.hosts.map(({ join: _, ...host }) => host);
+    const initial = plan.hosts.map((host) => ({ ...host, join: false }));
     return deployCluster(given, directory, options, { ...plan, hosts: initial });
   }
   const unregistered = await unregisteredLeases(context, surveyed, rows);
