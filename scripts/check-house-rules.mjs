@@ -142,6 +142,7 @@ const MAY_BLOCK = {
   // Before the node serves, or as it exits.
   "node/certificates.ts": "readFileSync",
   "node/paths.ts": "existsSync homedir",
+  "node/replacement.ts": "renameSync rmSync",
   "node/rights.ts": "statSync",
   "protocols/webdav/certificate.ts": "readFileSync",
   // In a client, once for each connection.

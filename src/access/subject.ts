@@ -12,6 +12,8 @@ export interface Policy {
   isMember(name: string): boolean;
   /** Named in this node's `cluster.members`. */
   isConfigured(name: string): boolean;
+  /** `tls.sharedName` */
+  readonly sharedName?: string | undefined;
   isOperator(name: string): boolean;
   /** False too for a share that this node has no rules of. */
   mayUse(principal: string, share: string): boolean;
@@ -21,6 +23,11 @@ export interface Policy {
   /** `tls.keyGroups`: the certificates that a group of file servers admits, besides the one that has its name. */
   keyGroups?(): Readonly<Record<string, readonly string[]>> | undefined;
   node?(name: string): v1.INodeRecord | undefined;
+}
+
+/** Whether a certificate with this common name is a member's. */
+export function isOfMember(policy: Pick<Policy, "isMember" | "sharedName">, proven: string): boolean {
+  return policy.sharedName === undefined ? policy.isMember(proven) : proven === policy.sharedName;
 }
 
 /** The caller of an RPC. */
@@ -41,8 +48,9 @@ export class Subject {
     const { proven, policy } = this;
     if (who === "anybody" || who === "client") return true;
     if (who !== "operator" && who !== "member" && who !== "peer") return false;
-    if (proven === null || policy.isMember(proven)) return true;
-    return who === "operator" ? policy.isOperator(proven) : who === "peer" && policy.isConfigured(proven);
+    if (proven === null || isOfMember(policy, proven)) return true;
+    if (who === "operator") return policy.isOperator(proven);
+    return who === "peer" && policy.sharedName === undefined && policy.isConfigured(proven);
   }
 
   /** Operators see all shares: they close what is open there, and a snapshot has it all. */
@@ -87,6 +95,11 @@ export class Subject {
   /** True for the name of a member, also of one that has yet to join. */
   isMemberName(name: string): boolean {
     return this.policy.isMember(name) || this.policy.isConfigured(name);
+  }
+
+  /** Whether its certificate is that of the member with this name. */
+  isMemberNamed(name: string): boolean {
+    return this.proven === (this.policy.sharedName ?? name);
   }
 
   /** Why it may not use `what`, which is for `who`; null when it may. */

@@ -7,7 +7,7 @@ import { NODE_NAME, NODE_NAME_WORDS } from "../wire/address.js";
 
 /**
  * The member that a change is about. A new one is validated like one in a configuration file: Raft uses only its id, so an
- * invalid name or address would be noticed much later. An existing one is found by id or name; its other fields come from
+ * invalid name or address would be noticed much later. Without an id it gets the next unused one. An existing one is found by id or name; its other fields come from
  * the state.
  * @param used the ids of current and former members
  * @throws HoldfastError INVALID_ARGUMENT, or NO_CHANGE if the member already exists as requested.
@@ -29,13 +29,14 @@ function newMember(
   present: readonly v1.IMemberRecord[],
   used: readonly number[],
 ): v1.IMemberRecord {
-  const raftId = asked.raftId ?? 0;
   const name = asked.name ?? "";
   const grpc = asked.grpcAddress ?? "";
   const http = asked.httpAddress ?? "";
   const highest = Math.max(0, ...used, ...present.map((member) => member.raftId ?? 0));
-  const above = `take the next free number: --id ${highest + 1}`;
-  if (raftId < 1 || raftId > limits.raftIdMax)
+  // A request without an id that is sent twice finds its member by name.
+  const raftId = asked.raftId || (present.find((member) => member.name === name)?.raftId ?? highest + 1);
+  const above = asked.raftId ? `take the next free number: --id ${highest + 1}` : "give another name";
+  if (raftId > limits.raftIdMax)
     throw invalid(`member id ${raftId} is not between 1 and ${limits.raftIdMax}`, above);
   if (!NODE_NAME.test(name))
     throw invalid(`member name ${JSON.stringify(name)} must be ${NODE_NAME_WORDS}`, "give another name");
@@ -59,7 +60,7 @@ function newMember(
   }
   // Peers remember the disk of that id, and would treat the new one as wiped.
   if (used.includes(raftId)) throw invalid(`member id ${raftId} was used before`, above);
-  return asked;
+  return { ...asked, raftId };
 }
 
 /**

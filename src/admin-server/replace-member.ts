@@ -41,7 +41,7 @@ export async function replaceMember(replica: Replica, name: string, used: readon
   if (rejected !== null) throw HoldfastError.fromDetail(rejected);
 }
 
-/** At the leader: removes the members that have a successor, and promotes the successors of voters that have caught up. */
+/** At the leader: removes the members that have a successor, and promotes the learners that await their vote and have caught up. */
 export async function continueReplacements(replica: Replica): Promise<void> {
   if ((await removePredecessors(replica)) !== null) return;
   for (const member of [...replica.state.members()])

@@ -77,7 +77,7 @@ function rejectServer(
     });
   if (proven === null) return null;
   const mayShare = supports(state.cluster(), "sharedCertificates");
-  if (name !== proven && (!mayShare || subject.isMemberName(name)))
+  if (subject.isMemberName(name) ? !subject.isMemberNamed(name) : name !== proven && !mayShare)
     return otherName(subject, name, "registerNode");
   const group = groupOf(node) || groups.defaultGroup();
   if (!groups.admits(group)) return otherGroup(subject, group);
@@ -135,8 +135,10 @@ function isUnregistered(subject: Subject, name: string): boolean {
 export function rejectOtherName(subject: Subject, said: string, action: string): v1.IErrorDetail | null {
   const { proven } = subject;
   if (proven === null || isUnregistered(subject, said)) return null;
-  const node = subject.isMemberName(said) ? undefined : subject.node(said);
-  return certificateOf(node ?? { name: said }) === proven ? null : otherName(subject, said, action);
+  const isOwn = subject.isMemberName(said)
+    ? subject.isMemberNamed(said)
+    : certificateOf(subject.node(said) ?? { name: said }) === proven;
+  return isOwn ? null : otherName(subject, said, action);
 }
 
 type Fields = {

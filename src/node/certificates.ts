@@ -128,6 +128,11 @@ export class Certificates {
     const own = new X509Certificate(pems.cert);
     if (!own.checkPrivateKey(createPrivateKey(pems.key)))
       throw new Error(`${this.tls.key} is not the key of ${this.tls.cert}`);
+    const { sharedName } = this.tls;
+    if (sharedName !== undefined && own.toLegacyObject().subject.CN !== sharedName)
+      throw new Error(
+        `the common name of ${this.tls.cert} is not ${sharedName}, which tls.sharedName requires`,
+      );
     const context = createSecureContext(pems);
     const authorities = allOf(pems.ca).map(({ validTo }) => Date.parse(validTo));
     const [from, to] = [Date.parse(own.validFrom), Date.parse(own.validTo)];

@@ -7,8 +7,8 @@ import { type Condition, condition } from "../wire/conditions.js";
 
 type Schema = Parameters<typeof fieldsOf>[0];
 
-/** Shares have `TAKES_EFFECT`, and members `changedMembers`. Only a node without state reads `cluster.join`. */
-const WITH_OWN_RULES = ["shares", "cluster.members", "cluster.join"];
+/** Shares have `TAKES_EFFECT`, and members `changedMembers`. Only a node without state reads `cluster.join` and `cluster.joiners`. */
+const WITH_OWN_RULES = ["shares", "cluster.members", "cluster.join", "cluster.joiners"];
 
 /**
  * `running` with the fields of `written` that a node takes up. A section that has come or gone stays as it is: `tls` or `console` is

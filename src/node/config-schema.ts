@@ -28,6 +28,14 @@ const tlsSchema = z.strictObject({
   cert: z.string().min(1).describe("This node's certificate file."),
   key: z.string().min(1).describe("Its private key file."),
   ca: z.string().min(1).describe("The certificate file of the CA that signs node and client certificates."),
+  sharedName: z
+    .string()
+    .min(1)
+    .max(64)
+    .optional()
+    .describe(
+      "The common name of one certificate that all members share. No other certificate is then a member's. If unset, each member's certificate has the member's name.",
+    ),
   operators: z
     // A common name holds at most 64 characters (RFC 5280).
     .array(z.string().min(1).max(64))
@@ -61,7 +69,7 @@ const consoleSchema = z.strictObject({
 
 /** Every field of a node's configuration file. docs/reference/configuration.md is made from it. */
 export const configSchema = z.strictObject({
-  name: name.describe("This node: one of `cluster.members`."),
+  name: name.describe("This node: one of `cluster.members` or `cluster.joiners`."),
   cluster: z.strictObject({
     id: z
       .string()
@@ -79,6 +87,13 @@ export const configSchema = z.strictObject({
       .default(false)
       .describe(
         "This node joins a running cluster (`holdfast members add`) and receives its state from the other members.",
+      ),
+    joiners: z
+      .array(memberSchema.omit({ raftId: true }))
+      .max(8)
+      .optional()
+      .describe(
+        "Further nodes, which [join by themselves](../operating/recovery.md#joiners) and get their ids from the cluster.",
       ),
   }),
   roles: z

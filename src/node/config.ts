@@ -19,8 +19,13 @@ type ParsedConfig = z.infer<typeof configSchema>;
 export interface NodeConfig extends Omit<ParsedConfig, "listen" | "advertise"> {
   readonly listen: { readonly grpc: string; readonly http: string };
   readonly advertise: { readonly grpc: string; readonly http: string };
-  /** This node among `cluster.members`. */
+  /** This node among `cluster.members`. A joiner is added there, with the id 0 until it has learnt its own. */
   readonly member: ParsedConfig["cluster"]["members"][number];
+}
+
+/** Whether this node is one of `cluster.joiners`. */
+export function isJoiner({ name, cluster }: Pick<NodeConfig, "name" | "cluster">): boolean {
+  return cluster.joiners?.some((each) => each.name === name) ?? false;
 }
 
 /** Where a configuration comes from; later ones win: file, then environment, then flags. */
@@ -229,11 +234,16 @@ export function checkConfig(
   checkShares(config, config.domain !== undefined);
   if (config.domain?.administrators !== undefined)
     config.domain.administrators = withPrincipals(config.domain.administrators, true);
+  const joiner = config.cluster.joiners?.find((each) => each.name === config.name);
+  if (joiner !== undefined) {
+    config.cluster.members.push({ ...joiner, raftId: 0 });
+    config.cluster.join = true;
+  }
   const member = config.cluster.members.find((each) => each.name === config.name);
   if (!config.roles.includes("coordinator")) {
     reject(
       "configuration: roles has no coordinator: a node that only serves files cannot be started by this version",
-      "set roles: [coordinator, file-node], and let it join as a learner: holdfast members add, without promote",
+      "set roles: [coordinator, file-node], and let it join as a learner: holdfast members add --learner",
     );
   }
   if (member === undefined) {
@@ -297,7 +307,8 @@ export function unguardedAddress({
   cluster,
 }: Pick<NodeConfig, "tls" | "listen" | "cluster">): string | undefined {
   if (tls !== undefined) return undefined;
-  return [listen.grpc, ...cluster.members.map(({ grpc }) => grpc)].find((address) => !isLoopback(address));
+  const nodes = [...cluster.members, ...(cluster.joiners ?? [])];
+  return [listen.grpc, ...nodes.map(({ grpc }) => grpc)].find((address) => !isLoopback(address));
 }
 
 function checkLogins(config: ParsedConfig & Pick<NodeConfig, "listen">): void {
@@ -367,16 +378,19 @@ function checkExports({ name, nfs, encrypt, continuouslyAvailable }: ParsedConfi
 }
 
 function checkMembers(config: ParsedConfig): void {
-  for (const { name, grpc } of config.cluster.members)
-    if (config.cluster.members.length > 1 && isUnspecified(parseAddress(grpc)?.host ?? ""))
+  const { members, joiners = [] } = config.cluster;
+  const all: { name: string; grpc: string; raftId?: number }[] = [...members, ...joiners];
+  for (const { name, grpc } of all)
+    if (all.length > 1 && isUnspecified(parseAddress(grpc)?.host ?? ""))
       reject(
         `configuration: cluster.members: ${name} has the address ${grpc}, which no other host can dial`,
         "give the address by which the others reach it; to listen on all addresses set listen.grpc",
       );
   for (const field of ["name", "raftId", "grpc"] as const) {
     const seen = new Set<unknown>();
-    for (const member of config.cluster.members) {
+    for (const member of all) {
       const value = member[field];
+      if (value === undefined) continue;
       const many = field === "grpc" && String(value).endsWith(":0");
       if (seen.has(value) && !many) {
         reject(`configuration: cluster.members: ${field} ${value} appears twice`, "give each member its own");

@@ -12,6 +12,7 @@ export function policyOf(config: NodeConfig, replica: Pick<Replica, "state">, ri
       return false;
     },
     isConfigured: (name) => config.cluster.members.some((member) => member.name === name),
+    sharedName: config.tls?.sharedName,
     isOperator: (name) => rights.operators?.includes(name) ?? true,
     keyGroups: () => rights.keyGroups,
     node: (name) => replica.state.node(name),

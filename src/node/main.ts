@@ -31,13 +31,15 @@ export async function runNode(sources: ConfigSources): Promise<number> {
     config = loadConfig(sources);
     const { name, listen } = config;
     const stop = stopRequest();
+    const stopped = new AbortController();
+    void stop.then(() => stopped.abort());
     const fatal = (error: NodeExitError): void => {
       say(error.line);
       node?.log.error({ error: error.message }, "stopping immediately");
       node?.flushLog();
       process.exit(error.exitCode);
     };
-    node = await startNode(config, fatal, say, sources);
+    node = await startNode(config, fatal, say, sources, stopped.signal);
     say(`${name} listens: gRPC ${listen.grpc}, HTTP ${listen.http}; pid ${process.pid}`);
     // To a parent that asks the ports: from here on it is this process that answers there.
     process.send?.("listening");

@@ -76,6 +76,8 @@ export interface RunningNode {
 /** How often readiness is looked at for grpc.health.v1, which must answer from memory: until it is ready, and afterwards. */
 const HEALTH_FIRST_MS = 500;
 const HEALTH_EVERY_MS = 2_000;
+/** How often a start that waits for other nodes asks them. */
+const WAIT_AGAIN_MS = 1_000;
 /** Running calls of clients get this long at the end; sessions have been handed over by then. */
 const CALLS_GRACE_MS = 500;
 
@@ -103,13 +105,14 @@ class Undo {
 /**
  * Starts a node: directory, log, HTTP, database, replica, roles, gRPC. Rejects with NodeExitError, everything undone. `fatal`
  * is called when a running node cannot go on, `tell` with a line for the terminal. With `sources`, where the configuration
- * came from, the node follows the rights in its file.
+ * came from, the node follows the rights in its file. `stopped` ends a start that waits for other nodes.
  */
 export async function startNode(
   config: NodeConfig,
   fatal: (error: NodeExitError) => void,
   tell: (line: string) => void = () => undefined,
   sources?: ConfigSources,
+  stopped?: AbortSignal,
 ): Promise<RunningNode> {
   prepareDataDirectory(config.data);
   const log = openLog({
@@ -131,7 +134,7 @@ export async function startNode(
         return rights.catalog.shares;
       },
     };
-    return await assemble(live, rights, log, undo, fatal, tell);
+    return await assemble(live, rights, log, undo, fatal, tell, stopped);
   } catch (error) {
     log.error({ error: String(error) }, "the start failed");
     await undo.all(log);
@@ -147,6 +150,7 @@ async function assemble(
   undo: Undo,
   fatal: (error: NodeExitError) => void,
   tell: (line: string) => void,
+  stopped?: AbortSignal,
 ): Promise<RunningNode> {
   const certificates = config.tls === undefined ? null : new Certificates(config.tls, log);
   if (certificates !== null) undo.add("watching certificates", certificates.watch(realScheduler));
@@ -174,9 +178,21 @@ async function assemble(
   undo.add("watching the configuration file", rights.watch(realScheduler));
   const health = new HealthChecks();
   let started = false;
+  let waitsFor = "";
+  const wait = async (why: string): Promise<void> => {
+    if (why !== waitsFor) tell(`holdfast: ${why}`);
+    waitsFor = why;
+    await sleep(realScheduler, WAIT_AGAIN_MS);
+    if (stopped?.aborted)
+      throw new NodeExitError(
+        NODE_EXIT.stopped,
+        `${config.name} stops before it has started`,
+        "start it again",
+      );
+  };
   health.add("ready", "started", () => ({
     ok: started,
-    text: started ? "all services listen" : "still starting",
+    text: started ? "all services listen" : waitsFor || "still starting",
   }));
   let metrics = (): Promise<string> => meter.text();
   // First of all that listens: a taken port shows before the database is touched, and livez answers during a long start.
@@ -194,10 +210,12 @@ async function assemble(
 
   const security = dialSecurity(config, certificates);
   useSecurity(security);
-  const { storage, membership } = await openNodeStorage(config, runtime, () => space.ranOut());
+  const { storage, membership } = await openNodeStorage(config, runtime, () => space.ranOut(), wait);
+  waitsFor = "";
   undo.add("database", () => storage.close());
   const [configured, { raftId }] = [config.member.raftId, membership.member];
-  if (raftId !== configured) log.info({ raftId, configured }, "this member has replaced the configured one");
+  if (raftId !== configured && configured !== 0)
+    log.info({ raftId, configured }, "this member has replaced the configured one");
   Object.assign(config, membership);
   storage.onFailure((error) => fatal(diskFailure(config, error)));
   closeStoreToOthers(config, log);

@@ -1,3 +1,4 @@
+import { isOfMember } from "../access/subject.js";
 import type { Protocol } from "../protocols/api.js";
 import { fileServiceHandlers } from "../protocols/grpc/server.js";
 import { FileServiceForwarder, principalOf } from "../protocols/grpc/forward.js";
@@ -67,7 +68,11 @@ function grpcFileService({
   users,
 }: ProtocolParts): Protocol {
   const forwarder = new FileServiceForwarder(config.name, security);
-  const isMember = (name: string) => [...replica.state.members()].some((member) => member.name === name);
+  const members = {
+    sharedName: config.tls?.sharedName,
+    isMember: (name: string) => [...replica.state.members()].some((member) => member.name === name),
+  };
+  const isMember = (proven: string) => isOfMember(members, proven);
   const service = fileServiceHandlers({
     node: fileNode,
     runtime,

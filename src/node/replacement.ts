@@ -1,3 +1,5 @@
+import { renameSync, rmSync } from "node:fs";
+import { join } from "node:path";
 import { askEach, askOne } from "../admin/ask.js";
 import { continueReplacements, newestOf } from "../admin-server/replace-member.js";
 import type { Replica } from "../replica/api.js";
@@ -8,7 +10,7 @@ import { BOOTSTRAP_INDEX } from "../storage/index.js";
 import { LOST_DISK_NEXT } from "../transport/handshake.js";
 import type { Decoded } from "../wire/decoded.js";
 import type { v1 } from "../wire/index.js";
-import type { NodeConfig } from "./config.js";
+import { isJoiner, type NodeConfig } from "./config.js";
 
 /** The part of a configuration that `holdfast members replace` outdates: ids. */
 export type Membership = Pick<NodeConfig, "cluster" | "member">;
@@ -17,9 +19,16 @@ type Members = readonly Decoded<v1.IMemberRecord>[];
 const ASK_WITHIN_MS = 1_500;
 const LOOK_MS = 1_000;
 
+/** The gRPC addresses of the other nodes in the configuration. */
+export function otherEndpoints({ cluster, member }: Membership): string[] {
+  const others = [...cluster.members, ...(cluster.joiners ?? [])].filter(({ name }) => name !== member.name);
+  return [...new Set(others.map(({ grpc }) => grpc))];
+}
+
 /** The cluster's members by a linearizable read; none while no other configured member knows a leader. */
-export async function askMembers({ cluster, member }: Membership, clusterUid = ""): Promise<Members> {
-  const endpoints = cluster.members.filter(({ name }) => name !== member.name).map(({ grpc }) => grpc);
+export async function askMembers(membership: Membership, clusterUid = ""): Promise<Members> {
+  const { cluster } = membership;
+  const endpoints = otherEndpoints(membership);
   for (const response of await askEach({ endpoints, timeoutMs: ASK_WITHIN_MS }, "GetStatus")) {
     if (!("value" in response)) continue;
     const { value, address } = response;
@@ -51,12 +60,21 @@ export function correctedMembership(
   if (!cluster.members.some(({ name, raftId }) => raftId < (newestOf(members, name)?.raftId ?? 0)))
     return null;
   // A voter may have voted, and an initial member becomes a learner only by a demotion.
-  if (!own.learner || (own.raftId === member.raftId && !cluster.join))
-    return new NodeExitError(
-      NODE_EXIT.dataDamaged,
-      `${own.name} is member ${own.raftId} of a running cluster, and its data directory ${data} is empty`,
-      LOST_DISK_NEXT.replace("NAME", own.name),
-    );
+  if (!own.learner || (own.raftId === member.raftId && !cluster.join)) return lostDataExit(own, data);
+  return joinedAs({ cluster, member }, members, own.raftId);
+}
+
+/** The end of a node whose member may have voted, and whose data directory is empty. */
+export function lostDataExit({ name, raftId }: Members[number], data: string): NodeExitError {
+  return new NodeExitError(
+    NODE_EXIT.dataDamaged,
+    `${name} is member ${raftId} of a running cluster, and its data directory ${data} is empty`,
+    LOST_DISK_NEXT.replace("NAME", name),
+  );
+}
+
+/** The cluster's present members, for a node that joins them under `ownId`. */
+export function joinedAs({ cluster, member }: Membership, members: Members, ownId: number): Membership {
   const current = members
     .filter((each) => each === newestOf(members, each.name))
     .map(({ name, raftId, grpcAddress, httpAddress }) => ({
@@ -66,7 +84,7 @@ export function correctedMembership(
       ...cluster.members.find((each) => each.name === name),
       raftId,
     }));
-  return { cluster: { ...cluster, members: current, join: true }, member: { ...member, raftId: own.raftId } };
+  return { cluster: { ...cluster, members: current, join: true }, member: { ...member, raftId: ownId } };
 }
 
 /** Why a running node cannot go on among these members; null if it can. */
@@ -90,6 +108,24 @@ function outdatedExit(config: NodeConfig, hasState: boolean, members: Members): 
   );
 }
 
+/** Moves the database of a removed joiner aside, so that its next start joins again. The process must end at once. */
+function startOver({ name, member, data }: NodeConfig): NodeExitError {
+  const aside = join(data, "db.removed");
+  const removed = `${name} was removed as member ${member.raftId}`;
+  try {
+    rmSync(aside, { recursive: true, force: true });
+    renameSync(join(data, "db"), aside);
+  } catch (error) {
+    const text = `${removed}, and its data cannot be moved aside: ${(error as Error).message}`;
+    return new NodeExitError(NODE_EXIT.dataUnwritable, text, `empty ${data}, and start it again`);
+  }
+  return new NodeExitError(
+    NODE_EXIT.failed,
+    `${removed}, and its data is now in ${aside}`,
+    "start it again: it joins as a new member",
+  );
+}
+
 /**
  * A leader completes replacements. A node without a leader asks whether one has outdated its ids: no leader would ever call
  * it then. Returns what ends both.
@@ -102,11 +138,16 @@ export function followReplacements(
 ): () => void {
   let isBusy = false;
   let isOver = false;
+  // A joiner that is removed while it runs stays out. One that is started afterwards is wanted again.
+  let mayStartOver = isJoiner(config);
   const look = async (): Promise<void> => {
     const { leaderId } = replica.leader();
+    if (leaderId !== 0) mayStartOver = false;
     if (leaderId === config.member.raftId) return continueReplacements(replica);
     if (leaderId !== 0) return;
     const members = await askMembers(config, replica.state.cluster().uid);
+    const isRemoved = members.length > 0 && newestOf(members, config.name) === undefined;
+    if (isRemoved && mayStartOver && !isOver) return fatal(startOver(config));
     const exit = outdatedExit(config, replica.appliedIndex > BOOTSTRAP_INDEX, members);
     if (exit !== null && !isOver) fatal(exit);
   };

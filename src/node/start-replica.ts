@@ -71,7 +71,7 @@ export async function startReplica(
     onTick,
     createTransport(events, introductions) {
       transport = new GrpcTransport({
-        self: { ...identity, introductions },
+        self: { ...identity, introductions, sharedName: config.tls?.sharedName },
         events,
         admit: (said) => storage.admitPeer(said),
         scheduler: runtime.scheduler,

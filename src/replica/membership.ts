@@ -88,7 +88,7 @@ function changeContext(change: MemberChange): v1.ISetMember {
   const removed = change.action === "remove";
   const learner = change.action === "add-learner" || change.action === "demote";
   const { awaitsVote, ...member } = change.member;
-  const stillAwaits = awaitsVote && change.replaces !== undefined;
+  const stillAwaits = awaitsVote && change.action === "add-learner";
   return { member: { ...member, learner, ...(stillAwaits ? { awaitsVote } : {}) }, removed };
 }
 

@@ -202,7 +202,7 @@ export class GrpcTransport implements Transport {
   }
 
   /**
-   * With TLS a peer's certificate carries its name, and a member's number belongs to the name that it has in the
+   * With TLS a peer's certificate carries its name, or the one that all members share, and a member's number belongs to the name that it has in the
    * configuration; a number that is not known here yet (this node joins) is held to the name alone.
    */
   #prover(call: unknown): ProvePeer {
@@ -210,7 +210,7 @@ export class GrpcTransport implements Transport {
     return (raftId, name) => {
       if (proven === null) return null;
       const member = this.#links.get(raftId)?.target.name ?? name;
-      return name === proven && member === proven
+      return name === member && proven === (this.#context.self.sharedName ?? name)
         ? null
         : `the certificate is ${JSON.stringify(proven)}'s, the peer says that it is member ${raftId} (${JSON.stringify(shorten(member, 64))})`;
     };

@@ -8,6 +8,8 @@ import { isMemberId } from "./raft-codec.js";
 export interface SelfIdentity extends PeerIdentity {
   /** Random id of the data directory. */
   readonly diskId: string;
+  /** `tls.sharedName` */
+  readonly sharedName?: string | undefined;
   /** Absent: it says nothing more, and takes whatever others say. */
   readonly introductions?: Introductions;
 }
@@ -22,7 +24,8 @@ export type AdmitPeer = (said: {
 /** What an operator does about a member that comes with an empty data directory. */
 export const LOST_DISK_NEXT =
   "mount its data disk and start it again; if that is lost: holdfast members replace NAME, then start it again";
-const CERTIFICATE_NEXT = "give each member a certificate whose common name is its name (tls.cert)";
+const CERTIFICATE_NEXT =
+  "give each member a certificate whose common name is its name, or tls.sharedName (tls.cert)";
 const CONFIG_NEXT = "check the members and their addresses in the configuration";
 
 /** How a peer says "your disk is not the one that I know you by": that of the node was wiped or replaced. */

@@ -19,6 +19,13 @@ function rejection(asked: object): HoldfastError {
 }
 
 describe("a member to be added", () => {
+  it("gives a member without an id the next one that was never used, and only once", () => {
+    const asked = { name: "n9", grpcAddress: "10.0.0.9:7401" };
+    const added = memberOf("add-learner", asked, [{ raftId: 2, name: "n2" }], [1, 5]);
+    assert.equal(added.raftId, 6);
+    assert.throws(() => memberOf("add-learner", asked, [added]), { codeName: "NO_CHANGE" });
+  });
+
   it("is taken as it is given", () => {
     assert.deepEqual(memberOf("add-learner", NEW, PRESENT), NEW);
     assert.doesNotThrow(() => memberOf("add-learner", { ...NEW, httpAddress: "" }, PRESENT));
@@ -35,7 +42,6 @@ describe("a member to be added", () => {
     ["no address", { grpcAddress: "" }, /address "" is not host:port/],
     ["port 0", { grpcAddress: "10.0.0.4:0" }, /"10.0.0.4:0" is not host:port/],
     ["an HTTP address without a port", { httpAddress: "foo" }, /address "foo" is not host:port/],
-    ["no id", { raftId: 0 }, /member id 0 is not between 1 and 4294967295/],
     ["an id that no wire has room for", { raftId: limits.raftIdMax + 1 }, /id 4294967296 is not between 1/],
     ["another member's id", { raftId: 3 }, /n3 is member 3; a new member needs an unused name/],
     ["another member's name", { name: "n1" }, /n1 is member 1; a new member needs an unused name/],

@@ -98,7 +98,7 @@ describe("the command line against a cluster", function () {
       [["statsu"], /unknown command 'statsu' \(Did you mean status\?\)/, "holdfast --help"],
       [["sessions", "--bogus"], /unknown option '--bogus'/, "holdfast sessions --help"],
       [["leader", "move", "n1"], /too many arguments/, "holdfast leader move --help"],
-      [["members", "add"], /required option '--id <number>'/, "holdfast members add --help"],
+      [["members", "add"], /required option '--grpc <address>'/, "holdfast members add --help"],
       [["status", "--endpoints", "127.0.0.1:99999"], /is not host:port/, "--endpoints host:port,host:port"],
       [["events", "--limit", "0"], /--limit must be at least 1/, "--limit 100"],
     ];

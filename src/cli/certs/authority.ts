@@ -55,6 +55,19 @@ export class Authority {
     return this.read(name);
   }
 
+  /** The files of a certificate, by the names that they have in a Secret of Kubernetes. */
+  pemsOf(name: string): Record<"ca.crt" | "tls.crt" | "tls.key", string> {
+    const read = (of: string, suffix: string) => readFileSync(this.file(of, suffix), "utf8");
+    return { "ca.crt": read(CA, "crt"), "tls.crt": read(name, "crt"), "tls.key": read(name, "key") };
+  }
+
+  /** Signs a client's certificate. A renewal keeps key and hosts, so under a node's name it would hand out the node's. */
+  issueToClient(name: string, days: number): Issued {
+    if (name !== CA && existsSync(this.file(name, "crt")) && this.read(name).hosts.length > 0)
+      throw usageError(`${name} is a node's certificate, which no client may have`, "give another name");
+    return this.issue(name, [], days);
+  }
+
   /** All that lie here, the authority first. */
   list(): Issued[] {
     if (!existsSync(this.directory))

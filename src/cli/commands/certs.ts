@@ -64,7 +64,7 @@ export async function certifyClient(
   operator: boolean,
   options: CertsOptions,
 ): Promise<number> {
-  const certificate = new Authority(options.folder).issue(fit(name), [], options.days);
+  const certificate = new Authority(options.folder).issueToClient(fit(name), options.days);
   const at = (file: string) => quoted(resolve(options.folder, file));
   return issued(context, certificate, [
     ...(operator ? [`add ${name} to tls.operators in the configuration of every node`] : []),
@@ -78,7 +78,7 @@ export async function certifyGroup(
   name: string,
   options: CertsOptions,
 ): Promise<number> {
-  return issued(context, new Authority(options.folder).issue(fit(name), [], options.days), [
+  return issued(context, new Authority(options.folder).issueToClient(fit(name), options.days), [
     `give ca.crt, ${name}.crt and ${name}.key to each server of the group ${name}, as the option tls of connectKeys`,
   ]);
 }

@@ -13,7 +13,10 @@ import { quoted } from "../../wire/shell.js";
 
 /** Where a new member will be found. */
 export interface NewMember {
-  readonly id: number;
+  /** Absent: the cluster chooses it. */
+  readonly id: number | undefined;
+  /** The leader promotes it once it has caught up. */
+  readonly awaitsVote?: boolean;
   readonly grpc: string;
   readonly http: string;
 }
@@ -21,24 +24,28 @@ export interface NewMember {
 /** `holdfast members add`: a new member that follows without a vote, until it is promoted. */
 export async function addMember(context: CliContext, name: string, where: NewMember): Promise<number> {
   // An unsigned 32 bit number on the wire: a larger one would arrive as another member's.
-  if (where.id < 1 || where.id > limits.raftIdMax)
+  if (where.id !== undefined && (where.id < 1 || where.id > limits.raftIdMax))
     throw new HoldfastError(
       ErrorCode.INVALID_ARGUMENT,
       `--id ${where.id} is not a member id: ids range from 1 to ${limits.raftIdMax}`,
       { next: "holdfast members, and choose an id that was never used" },
     );
   const member = {
-    raftId: where.id,
+    raftId: where.id ?? 0,
     name,
     incarnation: 1,
     grpcAddress: where.grpc,
     httpAddress: where.http,
     learner: true,
+    awaitsVote: where.awaitsVote ?? false,
   };
   const reached = await reach(context);
   await change(reached.context, "add-learner", member);
-  const next = `start it with cluster.join: true in its configuration, then: holdfast members promote ${quoted(name)}`;
-  return said(reached, name, "added as a learner", next);
+  const then = where.awaitsVote
+    ? "; it gets its vote once it has caught up"
+    : `, then: holdfast members promote ${quoted(name)}`;
+  const how = where.id === undefined ? "as one of cluster.joiners" : "with cluster.join: true";
+  return said(reached, name, "added as a learner", `start it ${how} in its configuration${then}`);
 }
 
 /** `holdfast members update`: the others look for a member at its new address. */
@@ -73,10 +80,21 @@ export async function demoteMember(context: CliContext, name: string): Promise<n
 }
 
 /** `holdfast members remove`: rejected when those who remain would have no majority alive. */
-export async function removeMember(context: CliContext, name: string): Promise<number> {
+export async function removeMembers(
+  context: CliContext,
+  names: readonly string[],
+  ignoresMissing: boolean,
+): Promise<number> {
   const reached = await reach(context);
-  await change(reached.context, "remove", await byName(reached.context, name));
-  return said(reached, name, "removed", "stop it; the cluster no longer needs its data directory");
+  const { members } = await askAny(reached.context, "ListMembers", {});
+  const isMember = (name: string) => members.some((member) => member.name === name);
+  const chosen = [...new Set(ignoresMissing ? names.filter(isMember) : names)];
+  // A wrong name stops the command before it has removed any.
+  for (const member of chosen.map((name) => among(members, name))) {
+    await change(reached.context, "remove", member);
+    said(reached, member.name ?? "", "removed", "stop it; the cluster no longer needs its data directory");
+  }
+  return EXIT.ok;
 }
 
 /** `holdfast members replace`: a member that has lost its data gets a new id, which its node learns at its next start. */
@@ -127,10 +145,13 @@ const ROUNDS_MAX = 4;
 const ROUND_PAUSE_MS = 250;
 
 async function byName(context: CliContext, name: string): Promise<v1.IMemberRecord> {
-  const { members } = await askAny(context, "ListMembers", {});
+  return among((await askAny(context, "ListMembers", {})).members, name);
+}
+
+function among(members: readonly v1.IMemberRecord[], name: string): v1.IMemberRecord {
   const found = members.findLast((member) => member.name === name);
   if (found) return found;
-  const known = members.map((member) => member.name);
+  const known = members.map((member) => member.name ?? "");
   throw unknownName("member", name, known);
 }
 

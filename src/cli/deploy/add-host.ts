@@ -4,7 +4,7 @@ import { collectStatus } from "../../admin/status.js";
 import { unknownName } from "../../wire/ambiguous.js";
 import { parseAddress } from "../../wire/address.js";
 import { quoted } from "../../wire/shell.js";
-import { addMember, removeMember } from "../commands/change-members.js";
+import { addMember, removeMembers } from "../commands/change-members.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { ClusterDirectory } from "./cluster-directory.js";
@@ -88,7 +88,7 @@ export async function addHost(given: CliContext, word: string, options: AddHostO
   // It may throw, so before the cluster changes.
   directory.carriedFiles(plan);
   if (uid !== "") directory.remember(uid);
-  if (old) await removeMember(context, old.name);
+  if (old) await removeMembers(context, [old.name], false);
   if (!added)
     await addMember(context, host.name, {
       id: host.raftId,

@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import type { CertsOptions } from "../commands/certs.js";
-import { action, atLeastOne } from "./action.js";
+import type { SecretsFlags } from "../commands/secrets.js";
+import { action, atLeastOne, collect } from "./action.js";
 import { addCommand } from "./help.js";
 
 const commands = () => import("../commands/certs.js");
@@ -69,6 +70,26 @@ export function addCerts(program: Command): void {
       (await commands()).certifyGroup(context, name, read(flags)),
     ),
   );
+  withDirectory(
+    addCommand(certs, "kubernetes <release>", {
+      does: "Create or renew the certificates of a Helm release, and print them as Secrets",
+      examples: ["holdfast certs kubernetes holdfast --new-ca --user app"],
+    }),
+    DAYS,
+  )
+    .option("--namespace <name>", "namespace of the release", "default")
+    .option("--cluster-domain <name>", "DNS domain of the Kubernetes cluster", "cluster.local")
+    .option("--user <name>", "also a program's Secret, as NAME or NAMESPACE/NAME; repeatable", collect)
+    .option("--new-ca", "create the CA first, for a new release")
+    .action(
+      action<[string, Flags & SecretsFlags]>(async (context, release, flags) =>
+        (await import("../commands/secrets.js")).printSecrets(context, release, {
+          ...flags,
+          ...read(flags),
+          caDays: Number(AUTHORITY_DAYS),
+        }),
+      ),
+    );
   for (const [kind, does] of [
     ["operator", "Create or renew the certificate of an operator, who may change the cluster"],
     ["user", "Create or renew the certificate of a user or program"],

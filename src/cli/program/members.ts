@@ -21,20 +21,23 @@ export function addMembers(program: Command): void {
     examples: ["holdfast members list"],
   }).action(members);
   addCommand(group, "add <name>", {
-    does: "Add a member as a learner",
-    examples: ["holdfast members add n4 --id 4 --grpc 10.0.0.4:7401"],
+    does: "Add a member, which gets its vote once it has caught up",
+    examples: ["holdfast members add n4 --grpc 10.0.0.4:7401"],
     globals: "cluster+output",
   })
-    .requiredOption("--id <number>", "Raft id, never used before")
     .requiredOption("--grpc <address>", "gRPC address for its peers, host:port")
     .option("--http <address>", "address of its metrics and health checks, host:port")
+    .option("--learner", "give it no vote until members promote")
+    .option("--id <number>", "Raft id, never used before; implies --learner (default: the next one)")
     .action(
-      action<[string, { id: string; grpc: string; http?: string }]>(async (context, name, o) =>
-        (await changes(context)).addMember(context, name, {
-          id: count(o.id, "--id"),
-          grpc: o.grpc,
-          http: o.http ?? "",
-        }),
+      action<[string, { id?: string; grpc: string; http?: string; learner?: boolean }]>(
+        async (context, name, o) =>
+          (await changes(context)).addMember(context, name, {
+            id: o.id === undefined ? undefined : count(o.id, "--id"),
+            awaitsVote: !o.learner && o.id === undefined,
+            grpc: o.grpc,
+            http: o.http ?? "",
+          }),
       ),
     );
   addCommand(group, "update <name>", {
@@ -59,11 +62,17 @@ export function addMembers(program: Command): void {
     examples: ["holdfast members demote n4"],
     globals: "cluster+output",
   }).action(action<[string]>(async (context, name) => (await changes(context)).demoteMember(context, name)));
-  addCommand(group, "remove <name>", {
-    does: "Remove a member; rejected if quorum would be lost",
+  addCommand(group, "remove <names...>", {
+    does: "Remove members, one at a time; rejected if quorum would be lost",
     examples: ["holdfast members remove n4"],
     globals: "cluster+output",
-  }).action(action<[string]>(async (context, name) => (await changes(context)).removeMember(context, name)));
+  })
+    .option("--ignore-missing", "skip names that are no members")
+    .action(
+      action<[string[], { ignoreMissing?: boolean }]>(async (context, names, o) =>
+        (await changes(context)).removeMembers(context, names, o.ignoreMissing === true),
+      ),
+    );
   addCommand(group, "replace <name>", {
     does: "Replace a member that has lost its data directory; rejected if it is alive",
     examples: ["holdfast members replace n3"],
