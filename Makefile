@@ -5,7 +5,7 @@ BASE_PORT ?= 7401
 NODE ?= node
 STORAGE ?= local
 
-.PHONY: help up demo lab hosts deb test test-slow test-soak build install lint format unit oracle sim mutants chaos figures bench bench-locks bench-files bench-clients bench-webdav bench-failover bench-peers bench-scale bench-nfs-scale bench-keys bench-routing bench-stores budget explore release record picture clean
+.PHONY: help up demo lab lab-kubernetes hosts deb test test-slow test-soak build install lint format unit oracle sim mutants chaos figures bench bench-locks bench-files bench-clients bench-webdav bench-failover bench-peers bench-scale bench-nfs-scale bench-keys bench-routing bench-stores budget explore release record picture clean
 
 .DEFAULT_GOAL := help
 
@@ -33,6 +33,9 @@ lab: build ## start three hosts in network namespaces on shared storage, as root
 
 hosts: build ## boot empty hosts with systemd and an operator's machine, to try deploy, as root; COUNT=3
 	@COUNT="$(COUNT)" $(NODE) dist/test/lab/empty-hosts.js
+
+lab-kubernetes: build ## start a Kubernetes of three nodes in namespaces, to try the Helm chart, as root
+	@$(NODE) dist/test/lab/kubernetes/main.js
 
 deb: build ## build the Debian package, with the Node.js that runs the build; NODE=path
 	@$(NODE) scripts/deb/main.mjs

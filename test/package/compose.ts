@@ -32,7 +32,7 @@ const LIFECYCLE = [
   "healthcheck",
 ];
 /** Root in a sandbox may have no systemd, and no right to raise limits. crun rejects cgroups in hybrid mode. */
-const SETTINGS = `[containers]
+export const PODMAN_SETTINGS = `[containers]
 cgroups = "no-conmon"
 default_ulimits = []
 log_driver = "k8s-file"
@@ -41,26 +41,28 @@ runtime = "runc"
 cgroup_manager = "cgroupfs"
 events_logger = "none"
 `;
+/** What deploy/Dockerfile would fetch with apt. */
+export const BASE_PACKAGES = ["passwd", "procps", "libatomic1", "libgssapi-krb5-2"];
 /** Whatever its settings, podman writes here. */
 const SCRATCH = ["/var/lib", "/var/cache", "/dev/shm", "/etc/cni"];
 const BUILD_WITHIN_MS = 600_000;
 
-const { services } = parse(readFileSync(join(root, "deploy", "compose.yaml"), "utf8"), { merge: true }) as {
-  services: Record<string, Service>;
-};
-
-/** Runs the services of deploy/compose.yaml with podman, inside a lab: each in the network namespace of a host of its own. */
+/** Runs the services of a Compose file in deploy with podman, inside a lab: each in the network namespace of a host of its own. */
 export class Compose {
   private readonly hosts = new Map<string, Host>();
+  private readonly services: Record<string, Service>;
 
   private constructor(
     private readonly network: Network,
     private readonly engine: Host,
-  ) {}
+    file: string,
+  ) {
+    this.services = parse(readFileSync(join(root, "deploy", file), "utf8"), { merge: true }).services;
+  }
 
   static async on(network: Network): Promise<Compose> {
     const engine = await network.add("engine", "10.77.0.254");
-    writeFileSync(join(network.directory, "containers.conf"), SETTINGS);
+    writeFileSync(join(network.directory, "containers.conf"), PODMAN_SETTINGS);
     await engine.must([
       "sh",
       "-ec",
@@ -68,13 +70,24 @@ export class Compose {
       "sh",
       ...SCRATCH,
     ]);
-    const compose = new Compose(network, engine);
-    for (const [name, { networks }] of Object.entries(services)) {
-      const { size } = compose.hosts;
-      const address = networks?.cluster?.ipv4_address ?? `10.77.0.${130 + size}`;
-      compose.hosts.set(name, await network.add(`h${size}`, address));
+    return new Compose(network, engine, "compose.yaml").withHosts(130);
+  }
+
+  /** Removes all containers and volumes, and returns the services of another file, with the same images. */
+  async replaceBy(file: string): Promise<Compose> {
+    await this.must("rm", "--all", "--force", "--time=0");
+    await this.must("volume", "rm", "--all");
+    return new Compose(this.network, this.engine, file).withHosts(160);
+  }
+
+  /** `first`: the last byte of the first address that no service has chosen. */
+  private async withHosts(first: number): Promise<this> {
+    for (const [name, { networks }] of Object.entries(this.services)) {
+      const number = first + this.hosts.size;
+      const address = networks?.cluster?.ipv4_address ?? `10.77.0.${number}`;
+      this.hosts.set(name, await this.network.add(`h${number}`, address));
     }
-    return compose;
+    return this;
   }
 
   podman(args: readonly string[], options: RunOptions = {}): Promise<Result> {
@@ -96,7 +109,7 @@ export class Compose {
       string,
       string,
     ];
-    await writeBaseSystem(base, ["passwd", "procps", "libatomic1", "libgssapi-krb5-2"]);
+    await writeBaseSystem(base, BASE_PACKAGES);
     await this.must("import", base, "localhost/base");
     mkdirSync(context);
     copyFileSync(deb, join(context, basename(deb)));
@@ -144,7 +157,14 @@ export class Compose {
   }
 
   private argumentsOf(name: string): string[] {
-    const { image, entrypoint, environment = {}, volumes, sysctls = {}, ...rest } = services[name] as Service;
+    const {
+      image,
+      entrypoint,
+      environment = {},
+      volumes,
+      sysctls = {},
+      ...rest
+    } = this.services[name] as Service;
     const { networks: _, network_mode, read_only, cap_drop = [], security_opt = [], ...others } = rest;
     assert.deepEqual(
       Object.keys(others).filter((key) => !LIFECYCLE.includes(key)),
@@ -158,6 +178,8 @@ export class Compose {
       // Relative, so below the cgroup of the test.
       `--cgroup-parent=${basename(this.network.directory)}`,
       `--network=${network_mode ?? `ns:/proc/${pid}/ns/net`}`,
+      // In place of Compose's DNS.
+      ...[...this.hosts].map(([service, { address }]) => `--add-host=${service}:${address}`),
       // Docker adds no tmpfs either.
       ...(read_only ? ["--read-only", "--read-only-tmpfs=false"] : []),
       ...cap_drop.map((each) => `--cap-drop=${each}`),
