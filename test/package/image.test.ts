@@ -4,13 +4,14 @@ import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { PASSWORD } from "../../src/testing/smb/talker.js";
+import { commandsOf } from "../lab/manual.js";
 import { missingPrograms } from "../lab/needs.js";
 import { Network } from "../lab/network.js";
-import { outputOf, WITHIN_MS } from "../lab/processes.js";
+import { isInstalled, outputOf, WITHIN_MS } from "../lab/processes.js";
 import { until } from "../until.js";
 import { Compose } from "./compose.js";
 import { DEB_PROGRAMS, sharedDeb } from "./deb.js";
-import { needRegistry } from "./npm.js";
+import { needRegistry, root, succeed } from "./npm.js";
 
 const NODES = ["n1", "n2", "n3"];
 const CONTAINERS = [...NODES.map((name) => `${name}-companion`), ...NODES];
@@ -130,5 +131,22 @@ describe("the image of deploy/Dockerfile, as the services of deploy/compose.yaml
         message,
       );
     assert.ok(lines.some(({ user, path }) => user?.includes("anna") && path?.includes("locked")));
+  });
+
+  it("runs deploy/coordinators.compose.yaml, in which a program takes a lock and is no operator", async function () {
+    if (!isInstalled("docker-compose")) this.skip();
+    const file = "coordinators.compose.yaml";
+    await succeed(root, "docker-compose", "--file", `deploy/${file}`, "--profile=cli", "config", "--quiet");
+    compose = await compose.replaceBy(file);
+    outputOf(["certs"], await compose.run("certs"));
+    for (const name of [...NODES.map((each) => `${each}-watchdog`), ...NODES]) await compose.up(name);
+    for (const name of NODES) await untilReady(name);
+
+    const last = commandsOf("operating/coordinators", "With Compose")[0].split("\n").at(-1) ?? "";
+    const [service = "", ...words] = last.replace("docker compose run --rm ", "").split(" ");
+    assert.equal(outputOf(words, await compose.run(service, words)), "I hold the lock\n");
+    assert.match((await compose.run(service, ["members", "demote", "n3"])).stderr, /is for operators/);
+    assert.match(outputOf(["members"], await holdfast(["members"])), /^n3 /m);
+    await untilSaid("n1-watchdog", /n1 is here/);
   });
 });
