@@ -1,4 +1,4 @@
-# docs/operating/coordinators.md is the guide, and docs/reference/helm-chart.md explains each value.
+# docs/operating/coordinators.md is the guide, and docs/reference/deploying/helm-chart.md explains each value.
 
 # Required: an image of deploy/Dockerfile, with its tag. None is published.
 image: ""
