@@ -83,36 +83,50 @@ export class Caller {
   }
 
   /** Resolves with the response; rejects with the HoldfastError that is the outcome. */
-  async call(body: v1.IFileRequest, options: CallOptions = {}): Promise<v1.IFileResponse> {
-    const { clock, random, scheduler } = this.runtime;
+  call(body: v1.IFileRequest, options: CallOptions = {}): Promise<v1.IFileResponse> {
+    if (!options.once) return this.begin(body, options, null);
     const waits = options.waits ?? false;
-    const slot = options.once ? (this.slots.take(waits) ?? (await this.slots.queueUp(waits))) : null;
+    const slot = this.slots.take(waits);
+    if (slot !== undefined) return this.begin(body, options, slot);
+    return this.slots.queueUp(waits).then((freed) => this.begin(body, options, freed));
+  }
+
+  private begin(body: v1.IFileRequest, options: CallOptions, slot: Slot | null): Promise<v1.IFileResponse> {
     const request = slot ? { slot: slot.index, sequence: ++slot.sequence } : (options.request ?? null);
-    let replay = options.replay ?? false;
-    let pauseMs = PAUSE_FIRST_MS;
-    let sinceMs: number | null = null;
-    try {
-      for (;;) {
-        const context = { request, channelSequence: options.channelSequence ?? 0, replay };
-        const response = await this.send(body, context, options);
-        if (!response.error) return response;
-        // The success of a later attempt says nothing of a write that this one has left running.
-        if (body.write?.data) neverReuse(body.write.data);
-        const error = HoldfastError.fromDetail(response.error);
-        sinceMs ??= clock.monotonicMs();
-        const again = isAskedAgain(error.code) && clock.monotonicMs() - sinceMs < RETRY_TIMEOUT_MS;
-        if (!again) {
-          if (isAskedAgain(error.code) || SESSION_GONE.has(error.code)) this.onLost(error);
-          throw this.rejectionOf(error, options);
-        }
-        replay = true;
-        const waitMs = Math.max(error.extras.retryAfterMs ?? 0, pauseMs / 2 + random.below(pauseMs));
-        pauseMs = Math.min(PAUSE_MAX_MS, pauseMs * 2);
-        await sleep(scheduler, waitMs);
-      }
-    } finally {
-      if (slot) this.slots.give(slot, waits);
+    const call = { body, options, slot, request, pauseMs: PAUSE_FIRST_MS, failedMs: null };
+    return this.attempt(call, options.replay ?? false);
+  }
+
+  private attempt(call: Call, replay: boolean): Promise<v1.IFileResponse> {
+    const { body, options, request } = call;
+    const context = { request, channelSequence: options.channelSequence ?? 0, replay };
+    return this.send(body, context, options).then((response) => {
+      if (response.error) return this.repeatAfter(HoldfastError.fromDetail(response.error), call);
+      this.end(call);
+      return response;
+    });
+  }
+
+  /** Throws if the error is the outcome. */
+  private repeatAfter(error: HoldfastError, call: Call): Promise<v1.IFileResponse> {
+    const { clock, random, scheduler } = this.runtime;
+    const { body, options, pauseMs } = call;
+    // The success of a later attempt says nothing of a write that this one has left running.
+    if (body.write?.data) neverReuse(body.write.data);
+    call.failedMs ??= clock.monotonicMs();
+    const again = isAskedAgain(error.code) && clock.monotonicMs() - call.failedMs < RETRY_TIMEOUT_MS;
+    if (!again) {
+      this.end(call);
+      if (isAskedAgain(error.code) || SESSION_GONE.has(error.code)) this.onLost(error);
+      throw this.rejectionOf(error, options);
     }
+    call.pauseMs = Math.min(PAUSE_MAX_MS, pauseMs * 2);
+    const waitMs = Math.max(error.extras.retryAfterMs ?? 0, pauseMs / 2 + random.below(pauseMs));
+    return sleep(scheduler, waitMs).then(() => this.attempt(call, true));
+  }
+
+  private end({ slot, options }: Call): void {
+    if (slot !== null) this.slots.give(slot, options.waits ?? false);
   }
 
   private send(
@@ -128,6 +142,17 @@ export class Caller {
     if (cancellation.cancelled) cancellation.onCancel();
     return response;
   }
+}
+
+/** A call through all its attempts. */
+interface Call {
+  readonly body: v1.IFileRequest;
+  readonly options: CallOptions;
+  readonly slot: Slot | null;
+  readonly request: v1.IRequestId | null;
+  pauseMs: number;
+  /** Of its first error. */
+  failedMs: number | null;
 }
 
 interface Slot {

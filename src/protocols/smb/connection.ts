@@ -82,22 +82,30 @@ export class ServerConnection implements Connection {
     return this.closing !== null;
   }
 
-  /** Never rejects: a bad message gets an error response, or ends the connection. */
-  async receive(message: Buffer): Promise<void> {
-    if (!this.isReading) return;
+  /** Never rejects: a bad message gets an error response, or ends the connection. `onServed` runs when it no longer counts as load. */
+  receive(message: Buffer, onServed?: () => void): Promise<void> {
+    if (!this.isReading) return Promise.resolve();
     this.messageCount += 1;
     this.load += message.length;
-    try {
-      if (this.negotiated === NOT_NEGOTIATED) await (this.admission ??= this.admit());
-      if (this.isEnded) return;
-      const isSmb1 = message.length >= 4 && message.readUInt32LE(0) === ProtocolId.SMB1;
-      if (isSmb1 && this.negotiated === NOT_NEGOTIATED) this.receiveSmb1(message);
-      else await this.compounds.process(message);
-    } catch (thrown) {
-      this.abort(thrown);
-    } finally {
+    const served = () => {
       this.load -= message.length;
-    }
+      onServed?.();
+    };
+    const serving =
+      this.negotiated === NOT_NEGOTIATED ? this.receiveEarly(message) : this.compounds.process(message);
+    return serving.then(served, (thrown: unknown) => {
+      this.abort(thrown);
+      served();
+    });
+  }
+
+  /** A message that comes before the negotiation has ended. */
+  private async receiveEarly(message: Buffer): Promise<void> {
+    await (this.admission ??= this.admit());
+    if (this.isEnded) return;
+    const isSmb1 = message.length >= 4 && message.readUInt32LE(0) === ProtocolId.SMB1;
+    if (isSmb1 && this.negotiated === NOT_NEGOTIATED) this.receiveSmb1(message);
+    else await this.compounds.process(message);
   }
 
   /** The time that the node takes does not count against the client's login. */

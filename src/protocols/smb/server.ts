@@ -108,7 +108,7 @@ function serve(server: SmbServer, socket: Socket): ServerConnection {
   };
   const turns = new Turns<Buffer>(server.runtime.scheduler, flow, (message) => {
     const before = connection.requestCount;
-    void connection.receive(message).then(flow);
+    void connection.receive(message, flow);
     return connection.requestCount - before + requestsFor(message.length);
   });
   const framer = new Framer((message) => turns.take(message));
