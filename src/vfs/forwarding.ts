@@ -50,8 +50,8 @@ export abstract class ForwardingVfs implements Vfs {
   open(path: string, options: OpenOptions) {
     return this.file(path, "lookup", (vfs, stored) => vfs.open(stored, options));
   }
-  create(path: string) {
-    return this.file(path, "change", (vfs, stored) => vfs.create(stored));
+  create(path: string, options?: Pick<OpenOptions, "onStale">) {
+    return this.file(path, "change", (vfs, stored) => vfs.create(stored, options));
   }
   link(from: string, to: string) {
     return this.between(from, to, (vfs, a, b) => vfs.link(a, b));
@@ -128,7 +128,7 @@ export abstract class ForwardingFile implements VfsFile {
   /** The page cache knows a descriptor by this object. */
   readonly cached: CachedReads | undefined;
 
-  constructor(protected readonly inner: VfsFile) {
+  constructor(readonly inner: VfsFile) {
     const { cached } = inner;
     this.cached = cached && {
       read: (offset, length) => this.around("read", () => cached.read(offset, length)),

@@ -5,7 +5,6 @@
  */
 import { type BigIntStats, constants } from "node:fs";
 import { chmod } from "node:fs/promises";
-import { copyOf } from "../wire/copy.js";
 import { errnoOf } from "../wire/errno.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { PosixLabels, VfsAttributes, VfsStat } from "./api.js";
@@ -56,7 +55,7 @@ export function shownMode(
   return withoutSetId(fits ? label : (readOnly ? mode & ~WRITE_BITS : mode) | kept, directory);
 }
 
-/** `stat` is of `stats`, with its DOS attributes. */
+/** `stat` is of `stats`, with its DOS attributes. It is changed, and returned. */
 export function withPosix(stat: VfsStat, stats: BigIntStats, labels: PosixLabels, isRoot = false): VfsStat {
   const type = typeOf(stats);
   const posix = {
@@ -72,7 +71,7 @@ export function withPosix(stat: VfsStat, stats: BigIntStats, labels: PosixLabels
     fifo: type === constants.S_IFIFO,
     socket: type === constants.S_IFSOCK,
   };
-  return copyOf(stat, { posix });
+  return Object.assign(stat, { posix });
 }
 
 /** Of the file that is pinned under this name. Throws if it is gone. */

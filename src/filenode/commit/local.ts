@@ -8,7 +8,7 @@ import { v1 } from "../../wire/index.js";
 import { sameBytes } from "../../wire/same-bytes.js";
 import type { NodeCore } from "../core.js";
 import { outcomeClassOf, outcomeOpen } from "../effects/outcome.js";
-import type { OpenedFile } from "../files/handle-file.js";
+import { CreatedFile } from "../files/handle-file.js";
 import { dropHandle, keepDescriptor, takeHandle } from "../files/handles.js";
 import { idKey } from "../ids.js";
 import type { Resolved } from "../resolution.js";
@@ -55,9 +55,10 @@ export async function openLocally(
   if (stat !== null) return grant(core, session, under, open, granted, stat.fileId, null);
   return core.delegations.alone(session, under, { share, path }, async () => {
     try {
-      const created = await create(core, session, vfs, share, path);
+      const created = new CreatedFile();
+      const { fileId } = await create(core, session, vfs, { share, path }, created);
       core.caseIndex.changed({ share, path });
-      return grant(core, session, under, open, granted, created.stat.fileId, created);
+      return grant(core, session, under, open, granted, fileId, created);
     } catch (error) {
       if (outcomeClassOf(error) !== "recorded") record(core, session, under, { path, created: true });
       // The name was taken after it was looked at. The state knows whether by this session.
@@ -80,15 +81,16 @@ async function create(
   core: NodeCore,
   session: OwnedSession,
   vfs: Vfs,
-  share: string,
-  path: string,
-): Promise<OpenedFile> {
+  { share, path }: Pick<Resolved, "share" | "path">,
+  created: CreatedFile,
+): Promise<VfsStat> {
   const file = await core.writeGateOf(share).run(
     () => core.assertOwner(session),
-    () => vfs.create(path),
+    () => vfs.create(path, created),
   );
   try {
-    return { file, stat: await file.stat() };
+    created.opened = { file, stat: await file.stat() };
+    return created.opened.stat;
   } catch (error) {
     await file.close();
     throw outcomeOpen(path, error);
@@ -118,7 +120,7 @@ function grant(
   open: v1.IOpenHandle,
   granted: v1.IOpenResult,
   fileId: string,
-  created: OpenedFile | null,
+  created: CreatedFile | null,
 ): v1.ICommandResult {
   const { kind = null, timeoutMs = 0 } = granted.handle ?? {};
   const result = { ...granted, handle: { ...granted.handle, fileId, volatileId: under.nextNumber } };
@@ -141,10 +143,14 @@ function grant(
   };
   const command = record(core, session, under, use, handle);
   if (handle)
-    handle.commitState.delegated = { under, command, result, hasEffects: false, stat: created?.stat ?? null };
-  if (handle && created) keepDescriptor(core, handle, created);
-  // The session has left meanwhile.
-  else void created?.file.close().catch(() => {});
+    handle.commitState.delegated = {
+      under,
+      command,
+      result,
+      hasEffects: false,
+      stat: created?.opened?.stat ?? null,
+    };
+  if (created) keepDescriptor(core, handle, created);
   return { open: result };
 }
 

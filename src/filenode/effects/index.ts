@@ -4,6 +4,7 @@ import type { Vfs } from "../../vfs/api.js";
 import { asPosix } from "../../vfs/as-posix.js";
 import { EFFECTS_DIRECTORY } from "../../vfs/paths.js";
 import { checkSyncable } from "../../vfs/permissions.js";
+import type { CreatedFile } from "../files/handle-file.js";
 import { canBeInPlace, createInPlace } from "./in-place.js";
 import { cleanWorkspaces, performInWorkspace } from "./in-workspace.js";
 import { effectName, effectOfName } from "../../vfs/names.js";
@@ -23,13 +24,14 @@ export async function performEffect(
   data?: Uint8Array,
   how: EffectRun = "first",
   known = new KnownWorkspaces(),
+  created?: CreatedFile,
 ): Promise<EffectOutcome> {
   const effect = new v1.EffectRecord(record) as Effect;
   const vfs = effect.posix ? asPosix(share) : share;
   if (how !== "resolve") await checkSyncable(vfs, effect);
   if (canBeInPlace(effect)) {
     if (how === "resolve") await orOutcomeUnknown(effect, () => removeTemporaryNames(vfs, effect));
-    return createInPlace(vfs, effect, how);
+    return createInPlace(vfs, effect, how, created);
   }
   return performInWorkspace(vfs, effect, data, how, known);
 }

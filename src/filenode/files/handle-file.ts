@@ -13,6 +13,14 @@ export interface OpenedFile {
   readonly stat: VfsStat;
 }
 
+/** Holds the descriptor with which a file is created, until there is a handle for it (`keepDescriptor`). */
+export class CreatedFile {
+  opened: OpenedFile | null = null;
+  /** Set by the handle. Until then nothing uses the descriptor again. */
+  listener: (() => void) | null = null;
+  readonly onStale = () => this.listener?.();
+}
+
 /** The descriptor of a handle. A call that finds it stale is told to retry, and `onStale` sees to another one. */
 export class HandleFile extends ForwardingFile {
   readonly statAtOpen: VfsStat;

@@ -95,7 +95,7 @@ export class ShareChanges {
   }
 
   private tell(told: ShareChange | null, key = ""): void {
-    if (isRemoved(told?.path ?? "")) return;
+    if (this.listeners.size === 0 || isRemoved(told?.path ?? "")) return;
     // Whatever happens to a stream modifies its file.
     const file = fileOfStream(told?.path ?? "");
     const change =
