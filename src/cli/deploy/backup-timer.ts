@@ -5,6 +5,7 @@ import { BACKUP_RESULT } from "../../node/backup-result.js";
 import type { NodeConfig } from "../../node/config.js";
 import { BACKUP_UNITS, DATA } from "./bundle.js";
 import { type Account, type Change, service } from "./changes.js";
+import { PROGRAM } from "./install-checks.js";
 import { type InstalledFile, unitFile } from "./installed-files.js";
 import { type Site, SNAPSHOTS_KEPT } from "./plan.js";
 import { template, unitWord, withLine } from "./template.js";
@@ -16,11 +17,18 @@ const [TIMER, SERVICE] = BACKUP_UNITS;
 export function backupFiles(config: NodeConfig, site: Site, account: Account): InstalledFile[] {
   const { snapshotsKept = SNAPSHOTS_KEPT } = site;
   if (snapshotsKept === 0) return [];
-  const unit = withLine(template(SERVICE), "Environment=HOLDFAST_ENDPOINTS=", config.advertise.grpc)
+  const unit = withLine(
+    unitFor(template(SERVICE), account),
+    "Environment=HOLDFAST_ENDPOINTS=",
+    config.advertise.grpc,
+  )
+    .replace("/usr/bin/holdfast", () =>
+      [process.execPath, join(PROGRAM, "bin", "holdfast.js")].map(unitWord).join(" "),
+    )
     .replace(/--keep \d+/, `--keep ${snapshotsKept}`)
     .replace(`${DATA}/${BACKUP_RESULT}`, () => unitWord(join(config.data, BACKUP_RESULT)));
   return [
-    { path: unitFile(SERVICE), content: unitFor(unit, account) },
+    { path: unitFile(SERVICE), content: unit },
     { path: unitFile(TIMER), content: template(TIMER) },
   ].map((file) => ({ ...file, mode: 0o644, isShown: true }));
 }
