@@ -202,6 +202,25 @@ describe("rare cases of cluster version 14", () => {
     world.ok({ beginOperation: { operation: { id: "transfer", kind: "transfer", items } } });
   });
 
+  it("attributes are set by path, and a file that is delete pending is renamed by path", () => {
+    const world = new World({ level: 14 });
+    const [anna, ben] = [world.client("anna"), world.client("ben")];
+    const handle = world.opened(anna, { access: ALL });
+    const byPath = (sequence: number, effect: v1.IEffectRecord) => ({
+      beginEffect: {
+        fence: world.fence(ben),
+        request: { slot: 0, sequence },
+        effect: { share: "ca", path: "file", fileId: handle.fileId ?? "", ...effect },
+      },
+    });
+    world.perform(world.ok(byPath(1, { kind: v1.EffectKind.EFFECT_SET_ATTRIBUTES })));
+    world.close(anna, world.opened(anna, { access: ALL, deleteOnClose: true }));
+    world.refused(
+      byPath(2, { kind: v1.EffectKind.EFFECT_RENAME, targetPath: "moved" }),
+      v1.ErrorCode.DELETE_PENDING,
+    );
+  });
+
   it("a rejection is stored, stands against a second one, and replaces a success", () => {
     const world = new World({ level: 14 });
     const client = world.client("anna");
