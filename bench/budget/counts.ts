@@ -1,4 +1,7 @@
-/** What one operation costs the node. A figure is the median of several batches, so the node's periodic work hardly shows in it. */
+/**
+ * What one operation costs the node. A figure is the least of several batches. A loaded machine only adds to one: the node's periodic
+ * work, the compiler's, and commits that no later one takes along.
+ */
 import { createHook } from "node:async_hooks";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -11,21 +14,26 @@ import type { BudgetNode, Operation } from "./node.js";
 export type Counts = Record<string, number>;
 export type Table = Map<Operation, Counts>;
 
-const BATCHES = 5;
-const BATCH_FILES = 10;
-
 const median = (values: number[]) => values.sort((a, b) => a - b)[values.length >> 1] ?? NaN;
 
+/** How many batches are run, and of how many files. */
+export interface Sampling {
+  readonly batches: number;
+  readonly files: number;
+}
+
+const USUAL: Sampling = { batches: 5, files: 10 };
+
 /** `read` returns counters that only grow. */
-async function growthOf(node: BudgetNode, read: () => Counts): Promise<Table> {
+async function growthOf(node: BudgetNode, { batches, files }: Sampling, read: () => Counts): Promise<Table> {
   const table: Table = new Map();
   await node.pass(async (operation, run) => {
     const readings = [read()];
-    for (let i = 0; i < BATCHES; i++) readings.push(await run(BATCH_FILES).then(read));
+    for (let i = 0; i < batches; i++) readings.push(await run(files).then(read));
     const growth = (name: string) =>
-      median(readings.slice(1).map((after, i) => (after[name] ?? 0) - (readings[i]?.[name] ?? 0)));
+      Math.min(...readings.slice(1).map((after, i) => (after[name] ?? 0) - (readings[i]?.[name] ?? 0)));
     const names = Object.keys(readings[0] ?? {});
-    table.set(operation, Object.fromEntries(names.map((name) => [name, growth(name) / BATCH_FILES])));
+    table.set(operation, Object.fromEntries(names.map((name) => [name, growth(name) / files])));
   });
   return table;
 }
@@ -37,7 +45,7 @@ export function allocatedBytes(): number | undefined {
 
 /** Call it before `countResources`: hooks slow the process down for good, and make it allocate more. */
 export function countBytes(node: BudgetNode): Promise<Table> {
-  return growthOf(node, () => ({
+  return growthOf(node, USUAL, () => ({
     KB: (allocatedBytes() ?? NaN) / 1000,
     "loop µs": Number(readFileSync("/proc/thread-self/schedstat", "utf8").split(" ")[0]) / 1000,
   }));
@@ -48,7 +56,7 @@ const ON_THE_LOOP =
   /^(TickObject|Microtask|WRITEWRAP|SHUTDOWNWRAP|TCP|HTTP|MESSAGEPORT|FILEHANDLE$|DIRHANDLE)/;
 
 /** Counts promises, timers, jobs for the thread pool, and the messages and wake-ups of worker threads, of which the log has one. */
-export async function countResources(node: BudgetNode): Promise<Table> {
+export async function countResources(node: BudgetNode, sampling = USUAL): Promise<Table> {
   const counts = { promises: 0, timers: 0, "pool trips": 0, "worker trips": 0 };
   const init = (_: number, type: string) => {
     if (type === "PROMISE") counts.promises += 1;
@@ -59,7 +67,7 @@ export async function countResources(node: BudgetNode): Promise<Table> {
   const restores = [watch(Worker.prototype, "postMessage", onTrip), watch(Atomics, "notify", onTrip)];
   const hook = createHook({ init }).enable();
   try {
-    return await growthOf(node, () => ({ ...counts }));
+    return await growthOf(node, sampling, () => ({ ...counts }));
   } finally {
     hook.disable();
     for (const restore of restores) restore();
@@ -89,7 +97,7 @@ export async function countSystemCalls(
   await node.pass(async (operation, run) => {
     operations.push(operation);
     // The first file inherits the rest of the operation before it.
-    for (let i = 0; i <= BATCHES; i++) await run(1).then(() => existsSync(`/mark ${operation}`));
+    for (let i = 0; i <= USUAL.batches; i++) await run(1).then(() => existsSync(`/mark ${operation}`));
   });
   strace.kill("SIGINT");
   await once(strace, "exit");

@@ -6,7 +6,7 @@
  *   --only TEXT           list only operations whose name has this text, such as "NFS lock"
  *   --in TEXT             list only lines whose path has this text, such as "protocols/"
  *   --top N               lines of each list (40)
- *   --warm N              files of the warm-up (100); optimized code allocates less
+ *   --warm N              files of the warm-up (300); optimized code allocates less
  */
 import { spawnSync } from "node:child_process";
 import { parseArgs } from "node:util";
@@ -24,7 +24,7 @@ const { values: asked } = parseArgs({
     only: { type: "string", default: "" },
     in: { type: "string", default: "" },
     top: { type: "string", default: "40" },
-    warm: { type: "string", default: "100" },
+    warm: { type: "string", default: "300" },
   },
 });
 
