@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parse, parseAllDocuments } from "yaml";
-import { connectKeys } from "../../src/client/index.js";
+import { connect, connectKeys } from "../../src/client/index.js";
 import { end, isAlive, isInstalled } from "../lab/processes.js";
 import { giveToService, serviceDirectory, serviceNode, serviceUser } from "../service-user.js";
 import { itInSoak } from "../soak.js";
@@ -32,6 +32,11 @@ describe("the Helm chart", function () {
 
   const file = (...names: string[]) => join(directory, ...names);
   const endpoint = (ordinal: number) => `localhost:${ports[2 * ordinal]}`;
+  const tlsOf = (secret: string) => ({
+    caFile: file(secret, "ca.crt"),
+    certFile: file(secret, "tls.crt"),
+    keyFile: file(secret, "tls.key"),
+  });
   const certs = (...args: string[]) => run(["certs", ...args], { cwd: directory });
 
   /** Writes the ConfigMap's file, with ports of loopback for the Services. */
@@ -184,10 +189,7 @@ describe("the Helm chart", function () {
   it("takes no client's certificate for a member's, although it has a member's name", async () => {
     const { stderr } = await holdfast("hf-user-hf-1", "members", "demote", "hf-2");
     assert.match(stderr, /is for operators/);
-    const [ca, cert, key] = ["ca.crt", "tls.crt", "tls.key"].map((name) =>
-      readFileSync(file("hf-user-hf-1", name), "utf8"),
-    ) as [string, string, string];
-    const keys = connectKeys({ nodes: [endpoint(0)], server: "hf-1", tls: { ca, cert, key } });
+    const keys = connectKeys({ nodes: [endpoint(0)], server: "hf-1", tls: tlsOf("hf-user-hf-1") });
     await assert.rejects(
       keys.register().finally(() => keys.close()),
       /the call is made as "hf-1"/,
@@ -202,13 +204,32 @@ describe("the Helm chart", function () {
       [1, 2, 3, 4, 5],
     );
 
-    const { args } = render()["Job"].spec.template.spec.containers[0];
-    const { code, stderr } = await holdfast("hf-tls", ...args);
-    assert.equal(code, 0, stderr);
-    await untilVoters(0, 1, 2);
-    await stop(3, 4);
+    // A program whose session is at a member that goes.
+    const session = await connect({ nodes: [0, 4].map(endpoint), tls: tlsOf("hf-user-app") });
+    try {
+      const lock = await session.lock("kept");
+      const holder = async () =>
+        JSON.parse((await holdfast("hf-tls", "locks", "-o", "json")).stdout).items[0];
+      const { session: id, handle } = await holder();
+      await holdfast("hf-tls", "transfer", "--session", id, "--to", "hf-4");
+      assert.equal((await holder()).owner, "hf-4");
 
+      const { args } = render()["Job"].spec.template.spec.containers[0];
+      const { code, stderr } = await holdfast("hf-tls", ...args);
+      assert.equal(code, 0, stderr);
+      await untilVoters(0, 1, 2);
+      await stop(3, 4);
+      assert.notEqual(await session.tryLock("another"), null);
+      assert.ok(!lock.lost.aborted);
+      assert.equal((await holder()).handle, handle);
+    } finally {
+      await session.close();
+    }
+
+    // One is added by an operator, and the other adds itself.
     wipe(4);
+    const added = await holdfast("hf-tls", "members", "add", "hf-4", "--grpc", endpoint(4));
+    assert.match(added.stdout, /gets its vote once it has caught up/, added.stderr);
     start(3, 4);
     assert.equal(await exitCodeOf(3), 1);
     assert.ok(existsSync(file("data-3", "db.removed")));

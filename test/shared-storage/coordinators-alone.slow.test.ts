@@ -9,6 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parse, stringify } from "yaml";
 import { connectKeys, type ResumeKeys } from "../../src/client/index.js";
 import { buildLeaders, hasOtherLanguages, PYTHON } from "../integration/leader-programs.js";
+import { stepsOf } from "../integration/terminal.js";
 import { ADDRESSES } from "../lab/addresses.js";
 import { must } from "../lab/bare-hosts.js";
 import { cephStorage } from "../lab/ceph.js";
@@ -58,6 +59,10 @@ describe("a cluster of coordinators alone under systemd, by the manual's command
     assert.doesNotMatch(remarks.join("\n"), OF_STORAGE);
     for (const host of hosts)
       assert.equal(await must(host, "ls /srv; ss -Hltn 'sport < :1024 and sport != :22'"), "");
+    const page = readFileSync(join(CHECKOUT, "docs/operating/coordinators.md"), "utf8");
+    const [first, second, lock = assert.fail("the page takes no lock")] = stepsOf(page);
+    assert.deepEqual([first?.command, second?.command], [init, deploy]);
+    assert.equal((await must(operator, lock.command)).trim(), lock.output.join("\n"));
     assert.match(await must(operator, "holdfast upgrade"), /^All 3 nodes run /);
   });
 
