@@ -29,16 +29,16 @@ export async function buildDeb(directory: string): Promise<string> {
   return copy;
 }
 
-/** Puts the Debian package of the latest release into a directory, built by that release's own script; returns its path. */
-export async function releaseDeb(directory: string): Promise<string> {
-  const program = releaseProgram(LATEST_RELEASE);
+/** Puts the Debian package of a release into a directory, built by that release's own script; returns its path. */
+export async function releaseDeb(directory: string, commit = LATEST_RELEASE): Promise<string> {
+  const program = releaseProgram(commit);
   const buildRelease = async (into: string) => {
     const source = mkdtempSync(join(shareBuilds(), "release-"));
     cpSync(program, source, { recursive: true, verbatimSymlinks: true });
-    await succeed(root, "sh", "-c", 'git archive "$1" | tar -x -C "$2"', "sh", LATEST_RELEASE, source);
+    await succeed(root, "sh", "-c", 'git archive "$1" | tar -x -C "$2"', "sh", commit, source);
     await build(into, source);
   };
-  const deb = fileIn(await cached(`deb-${LATEST_RELEASE}`, buildRelease, dirname(program)));
+  const deb = fileIn(await cached(`deb-${commit}`, buildRelease, dirname(program)));
   const copy = join(directory, basename(deb));
   cpSync(deb, copy);
   return copy;

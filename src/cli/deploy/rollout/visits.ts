@@ -200,7 +200,7 @@ function checkProgram({ host, facts }: Target, build: string): void {
   if (facts.isRunning && facts.configProblem !== "")
     throw unfit(
       `${host.name} would not start with Holdfast ${build}: ${facts.configProblem}`,
-      `correct ${CONFIG} on each host that has this, and run holdfast deploy again`,
+      `correct ${CONFIG} on each host that has this, and run holdfast deploy with --overwrite`,
     );
   if (facts.blockers.length > 0)
     throw unfit(
