@@ -17,7 +17,9 @@ export type Wait = (why: string) => Promise<void>;
 
 const ASK_WITHIN_MS = 5_000;
 
-/** What a joiner's /readyz says while it has no state. The initial members look for it. */
+/** The check of /readyz that fails while a joiner has no state. The initial members look for it. */
+export const JOINED_CHECK = "joined";
+
 const isEmpty = (name: string) => `${name} has no data, and waits to join`;
 
 /** For one of `cluster.joiners` without state: asks to become a member, and returns the members with the id that it has got. */
@@ -62,11 +64,11 @@ export async function placeOfInitialMember(config: NodeConfig, wait: Wait): Prom
   }
 }
 
-function saysEmpty({ name, http }: { readonly name: string; readonly http: string }): Promise<boolean> {
+function saysEmpty({ http }: { readonly http: string }): Promise<boolean> {
   return fetch(`http://${http}/readyz`, { signal: AbortSignal.timeout(ASK_WITHIN_MS) })
     .then((response) => response.text())
     .then(
-      (text) => text.includes(isEmpty(name)),
+      (text) => text.includes(`[-]${JOINED_CHECK} `),
       () => false,
     );
 }

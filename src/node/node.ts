@@ -9,7 +9,8 @@ import { BackupResult } from "./backup-result.js";
 import { watchdogClient } from "./watchdog.js";
 import { Certificates, dialSecurity } from "./certificates.js";
 import { startConsole } from "./console.js";
-import { type ConfigSources, type NodeConfig, unguardedAddress } from "./config.js";
+import { isJoiner, type ConfigSources, type NodeConfig, unguardedAddress } from "./config.js";
+import { JOINED_CHECK } from "./joining.js";
 import { lockDataDirectory, prepareDataDirectory, writePidFile } from "./data-directory.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 import { RpcGuard } from "../rpc/server/guard.js";
@@ -194,6 +195,11 @@ async function assemble(
     ok: started,
     text: started ? "all services listen" : waitsFor || "still starting",
   }));
+  if (isJoiner(config))
+    health.add("ready", JOINED_CHECK, () => ({
+      ok: waitsFor === "",
+      text: waitsFor ? "it has no data" : "it does not wait to join",
+    }));
   let metrics = (): Promise<string> => meter.text();
   // First of all that listens: a taken port shows before the database is touched, and livez answers during a long start.
   const http: HttpServer = await startHttpServer(config.listen.http, { health, metrics: () => metrics() });

@@ -163,11 +163,26 @@ describe("the Helm chart", function () {
   });
 
   it("gets no second CA by accident, and no client gets the members' certificate", async () => {
-    assert.match((await certs("kubernetes", "hf", "--new-ca")).stderr, /already has a CA/);
+    assert.match(
+      (await certs("kubernetes", "hf", "--new-ca")).stderr,
+      /already has a CA.*leave out --new-ca/,
+    );
     assert.match((await certs("kubernetes", "hf", "--folder=elsewhere")).stderr, /has no CA.*--new-ca/);
-    assert.match((await certs("kubernetes", "hf", "--user=hf-members")).stderr, /is a node's certificate/);
+    const ofLaterRelease = await certs("kubernetes", "hf", "--user=g-members", "--new-ca", "--folder=unmade");
+    assert.match(ofLaterRelease.stderr, /g-members is reserved/);
+    assert.equal(existsSync(file("unmade")), false);
+    assert.match((await certs("node", "app", "localhost")).stderr, /app is a client's certificate/);
     assert.match((await certs("user", "hf-members")).stderr, /is a node's certificate/);
-    assert.match((await certs("kubernetes", "My_Release")).stderr, /cannot be a name in Kubernetes/);
+  });
+
+  it("rejects the release names that Kubernetes would reject later", async () => {
+    for (const release of ["1h", "a.b", "a".repeat(53)]) {
+      assert.match((await certs("kubernetes", release)).stderr, /cannot be the name of a release/);
+      assert.throws(
+        () => helm("template", release, CHART, "--set=image=x:1"),
+        /cannot be the name of a release/,
+      );
+    }
   });
 
   it("configures three nodes that share a certificate and grant a lock", async () => {

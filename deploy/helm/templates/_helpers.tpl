@@ -25,6 +25,9 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 
 {{/* The configuration without the joiners, so that scaling restarts no pod. The first three pods bootstrap the cluster. */}}
 {{- define "holdfast.config" -}}
+{{- if not (regexMatch "^[a-z]([a-z0-9-]{0,50}[a-z0-9])?$" .Release.Name) }}
+{{- fail (printf "%q cannot be the name of a release. Next: use lower-case letters, digits and dashes, at most 52, and begin with a letter" .Release.Name) }}
+{{- end }}
 {{- $members := list }}
 {{- range until 3 }}
 {{- $members = append $members (set (include "holdfast.member" (list $ .) | fromYaml) "raftId" (add1 .)) }}

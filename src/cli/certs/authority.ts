@@ -45,6 +45,9 @@ export class Authority {
     if (name === CA) throw usageError("ca is the authority itself", "give another name");
     const renewed = existsSync(this.file(name, "key"));
     const before = renewed ? this.read(name).hosts : [];
+    // A renewal keeps the key, which that client has.
+    if (renewed && before.length === 0 && hosts.length > 0)
+      throw usageError(`${name} is a client's certificate, which no node may have`, "give another name");
     const ca = { certificate: new X509Certificate(readFileSync(this.file(CA, "crt"))), key: this.key(CA) };
     if (!ca.certificate.checkPrivateKey(ca.key))
       throw usageError(`ca.key in ${this.directory} is not the key of ca.crt`, "put the matching pair there");
