@@ -165,7 +165,8 @@ export class CallBook implements CallTaker, QueueOwner {
 
   frameOf(call: Call): v1.IFileRequest | null {
     const { body, handle } = call.spec;
-    if (handle?.status === "lost" && !call.uncertain) return this.#settle(call, handleGone(handle));
+    if (handle?.status === "lost" && !call.uncertain && !hasToAsk(call))
+      return this.#settle(call, handleGone(handle));
     const elsewhere = this.#isElsewhere(call);
     if (elsewhere && !hasToAsk(call)) return this.#transplant(call);
     const { id, requestId } = call;

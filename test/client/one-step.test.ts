@@ -1,6 +1,6 @@
 /** What a program is told of a call is what the share shows, beside other clients and through a crash. */
 import assert from "node:assert/strict";
-import type { HoldfastError, Session } from "../../src/client/index.js";
+import { ErrorCode, type HoldfastError, type Session } from "../../src/client/index.js";
 import { Attribute } from "../../src/wire/attributes.js";
 import { TortureWorld } from "../torture/world.js";
 
@@ -81,6 +81,23 @@ describe("a call through a non-durable handle whose node dies before the respons
       assert.equal(await handle.append(Buffer.from("second")), 6);
       assert.equal(handle.isOpen, false);
       assert.equal(world.content("log"), "first;second");
+    }));
+
+  it("gets that offset also if it was told to send the append again", () =>
+    inWorld(async (world) => {
+      const session = await world.library("writer");
+      const handle = await session.open("ca:/log", options);
+      const gate = world.gateOf(session);
+      gate.drops = (response) => {
+        if (!response.write) return false;
+        // What a second copy of the request gets from a node that stops.
+        Object.assign(response, { write: null, error: { code: ErrorCode.FROZEN, retryAfterMs: 200 } });
+        gate.drops = () => false;
+        world.sim.after(100_000, () => world.node(session.owner)?.crash(false));
+        return false;
+      };
+      assert.equal(await handle.append(Buffer.from("line")), 0);
+      assert.deepEqual([handle.isOpen, world.content("log")], [false, "line"]);
     }));
 
   it("gets FILE_CLOSED for an append that never arrived", () =>
