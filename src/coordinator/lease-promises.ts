@@ -183,6 +183,8 @@ export class LeasePromises {
     const known = this.know(record);
     const now = this.clock.monotonicMs();
     if (known.revokedMs !== null || this.wasRevoked(name, incarnation, leaseEpoch)) {
+      // The leader has to hear of a revocation from before a restart too, or no new lease epoch ends it.
+      known.revokedMs ??= now;
       known.rejectedMs = now;
       return false;
     }

@@ -65,6 +65,22 @@ describe("lease promises", () => {
     assert.equal(late.error?.code, ErrorCode.LEASE_LOST);
   });
 
+  it("that were revoked before a restart are reported as soon as their node is heard, whatever grace it has", () => {
+    const { view } = nodes(up("a"));
+    const promises = new LeasePromises(
+      config,
+      new World().clock,
+      () => view,
+      () => true,
+    );
+    promises.rejoined(60_000);
+    assert.equal(promises.heartbeat(beat("a"), 3).granted, false);
+    assert.deepEqual(
+      promises.revoked().map(({ node, heardAgain }) => [node, heardAgain]),
+      [["a", true]],
+    );
+  });
+
   it("do not lapse during a long poll phase, whose later heartbeats are still unread", async () => {
     const world = new World();
     const { view } = nodes(up("a"));
