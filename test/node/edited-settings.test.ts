@@ -65,7 +65,7 @@ describe("a setting that is edited at a running node", () => {
     });
     assert.deepEqual(
       silent.map(([path]) => path),
-      ["cluster.members", "cluster.join", "shares"],
+      ["cluster.members", "cluster.join", "cluster.joiners", "shares"],
     );
   });
 
