@@ -44,6 +44,8 @@ async function openView(parts: SnapshotParts, stale: boolean): Promise<StateSnap
   const { replica, clock, storage } = parts;
   const deadlineMs = clock.monotonicMs() + parts.timeoutMs;
   const wanted = stale ? 0 : await replica.readBarrier(deadlineMs);
+  if (replica.state.cluster().clusterId === "")
+    throw new HoldfastError(ErrorCode.NOT_READY, `${parts.nodeName} has no data of the cluster`);
   for (;;) {
     const view = await storage.openStateSnapshot();
     if (view.index >= wanted) return view;

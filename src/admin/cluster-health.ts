@@ -109,7 +109,11 @@ function availability(seen: Observation): Condition[] {
     return [condition("NO_NODE_RESPONDS", "no node responds", CLUSTER, next)];
   }
   if (!quorum) {
-    const next = "start the nodes that are down (holdfast node --config FILE)";
+    const empty = rows.filter(({ error, clusterUid }) => error === null && clusterUid === "");
+    const next =
+      empty.length > 0 && rows.some(({ clusterUid }) => clusterUid !== "")
+        ? `mount the data disks of ${empty.map(({ node }) => node).join(", ")}; if they are lost, see "The majority is lost" in docs/operating/recovery.md`
+        : "start the nodes that are down (holdfast node --config FILE)";
     return [condition("QUORUM_LOST", "no quorum: nothing can be changed", CLUSTER, next)];
   }
   if (rows.some(servesFiles) || !hasFileNodes(seen)) return [];
@@ -123,9 +127,10 @@ function absence(row: StatusRow, { rows, quorum }: Observation): Condition[] {
     return quorum ? [condition("ENDPOINT_UNKNOWN", text, `address/${address}`)] : [];
   }
   if (error !== null) {
-    // The nodes of `holdfast up` are no services of systemd.
+    // Pods, and the nodes of `holdfast up`, are no services of systemd.
     const isOfUp = address.startsWith("127.") && rows.some(({ clusterId }) => clusterId === LOCAL_CLUSTER_ID);
-    const next = isOfUp ? "start it again, with the command that holdfast up has printed" : "";
+    const ofPod = address.includes(".svc.") ? `kubectl logs ${node}, which says why it does not run` : "";
+    const next = isOfUp ? "start it again, with the command that holdfast up has printed" : ofPod;
     return [condition("NODE_UNREACHABLE", `${node} does not respond: ${error}`, ofNode(node), next)];
   }
   // A node that is unhealthy for any other reason reports an error.

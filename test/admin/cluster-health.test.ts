@@ -36,7 +36,7 @@ describe("the health of a cluster", () => {
     assert.deepEqual([judged(true), judged(false)], ["healthy", "unavailable NO_NODE_SERVES"]);
   });
 
-  it("advises systemctl for a dead node, but not under holdfast up", () => {
+  it("advises systemctl for a dead node, but not under holdfast up or in a pod", () => {
     const next = (address: string, clusterId: string) => {
       const rows = [
         statusRow({ name: "n1", address, error: new HoldfastError(ErrorCode.NOT_READY, "refused") }),
@@ -47,6 +47,7 @@ describe("the health of a cluster", () => {
     assert.match(next("127.0.0.1:7401", "local"), /that holdfast up has printed$/);
     assert.match(next("127.0.0.1:7401", "office"), /^systemctl/);
     assert.match(next("10.0.0.1:7401", "local"), /^systemctl/);
+    assert.match(next("n1.default.svc.cluster.local:7401", "office"), /^kubectl logs n1/);
   });
 
   const UP = v1.NodeStatus.NODE_UP;

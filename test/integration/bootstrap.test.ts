@@ -79,6 +79,13 @@ describe("a cluster is founded once", function () {
       ),
     );
     assert.ok((await rows()).every(({ role }) => role !== "leader"));
+    const save = (...names: string[]) => {
+      const endpoints = names.map((name) => cluster.node(name).grpc).join();
+      return cluster.cli("snapshot", "save", `${db("n1")}.snapshot`, "--stale", "--endpoints", endpoints);
+    };
+    assert.match((await save("n2", "n3")).stderr, /n2 has no data of the cluster/);
+    assert.match((await save("n2", "n3", "n1")).stdout, /from n1/);
+    assert.match((await cluster.cli("status")).stderr, /no quorum.*mount the data disks of n2, n3/);
     for (const name of ["n2", "n3"]) {
       assert.equal(cluster.isRunning(name), true, "one voice ends nobody");
       await cluster.kill(name, "SIGTERM");

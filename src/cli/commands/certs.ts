@@ -1,3 +1,4 @@
+import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { Authority, type Issued } from "../certs/authority.js";
 import type { CliContext } from "../context.js";
@@ -64,7 +65,10 @@ export async function certifyClient(
   operator: boolean,
   options: CertsOptions,
 ): Promise<number> {
+  const isRenewal = existsSync(resolve(options.folder, `${fit(name)}.key`));
   const certificate = new Authority(options.folder).issueToClient(fit(name), options.days);
+  if (isRenewal && !operator)
+    context.say(`${name} exists, and is renewed: it keeps its key, and an operator's rights if it has them`);
   const at = (file: string) => quoted(resolve(options.folder, file));
   return issued(context, certificate, [
     ...(operator ? [`add ${name} to tls.operators in the configuration of every node`] : []),

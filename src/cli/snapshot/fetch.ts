@@ -4,7 +4,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { fromServiceError } from "../../wire/grpc-errors.js";
 import type { v1 } from "../../wire/index.js";
 import { AdminEndpoint, plain } from "../../admin/endpoint.js";
-import { ELSEWHERE, nobody } from "../../admin/ask.js";
+import { askEach, ELSEWHERE, nobody } from "../../admin/ask.js";
 import type { CliContext } from "../context.js";
 
 const READ_FIRST_MS = 200;
@@ -19,7 +19,7 @@ export interface Fetched {
 /** Gets a snapshot from the first endpoint that can give one. Nothing is left behind where none can. */
 export async function fetchSnapshot(context: CliContext, file: string, stale: boolean): Promise<Fetched> {
   const errors: { address: string; error: HoldfastError }[] = [];
-  for (const address of context.endpoints) {
+  for (const address of stale ? await newestFirst(context) : context.endpoints) {
     try {
       return await fetchFrom(address, context, file, stale);
     } catch (thrown) {
@@ -29,6 +29,15 @@ export async function fetchSnapshot(context: CliContext, file: string, stale: bo
     }
   }
   throw nobody(errors);
+}
+
+/** Without a quorum, the nodes may have very different states. */
+async function newestFirst(context: CliContext): Promise<string[]> {
+  const applied = (await askEach(context, "GetStatus", {})).map((each) => ({
+    address: each.address,
+    index: "value" in each ? (each.value.applied ?? 0) : -1,
+  }));
+  return applied.sort((a, b) => b.index - a.index).map(({ address }) => address);
 }
 
 async function fetchFrom(
