@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
-import { type NodeRow, rollingUpgrade } from "../../src/cli/deploy/upgrade.js";
+import { setTimeout as sleep } from "node:timers/promises";
+import { LOOK_MS, type NodeRow, rollingUpgrade, untilHealthy } from "../../src/cli/deploy/upgrade.js";
 import { condition } from "../../src/wire/conditions.js";
 
 type Row = { -readonly [Key in keyof NodeRow]: NodeRow[Key] };
@@ -85,4 +86,18 @@ describe("a rolling upgrade", () => {
       await assert.rejects(upgrade(back), why);
       assert.deepEqual(begun, ["n2"]);
     });
+});
+
+describe("the wait for a healthy cluster", () => {
+  it("counts the time that a look at a silent host takes", async () => {
+    let looks = 0;
+    const slow = { status: () => sleep(1.1 * LOOK_MS, []), pause: async () => {} };
+    const waiting = untilHealthy(
+      slow,
+      2,
+      () => `look ${++looks}`,
+      (why) => new Error(why),
+    );
+    await assert.rejects(waiting, /look 1/);
+  });
 });

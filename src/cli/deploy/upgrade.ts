@@ -2,6 +2,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { collectStatus, type StatusRow } from "../../admin/status.js";
+import { realClock } from "../../runtime/index.js";
 import { build } from "../../runtime/version.js";
 import { parseAddress } from "../../wire/address.js";
 import { consent } from "../ask.js";
@@ -104,7 +105,10 @@ export async function untilHealthy(
   stopped: (why: string) => Error,
 ): Promise<readonly NodeRow[]> {
   for (let looks = 1, healthy = 0; ; looks++) {
+    const beganMs = realClock.monotonicMs();
     const rows = await upgrader.status();
+    // The limit stands for a time, and a look at a silent host takes seconds.
+    looks += Math.floor((realClock.monotonicMs() - beganMs) / LOOK_MS);
     const why = waitsFor(rows);
     healthy = why === "" ? healthy + 1 : 0;
     if (healthy === STEADY) return rows;

@@ -63,7 +63,7 @@ export async function deploy(context: CliContext, options: DeployOptions): Promi
     sayFor(context, error.machine, error.said);
     throw unfit(
       `deploy has stopped at ${error.machine}: it could not ${error.task}`,
-      "fix what the lines above say, and run holdfast deploy again: it skips what is done",
+      "fix what the lines above say, and run holdfast deploy again: it skips what is done. --host NAME leaves the other hosts alone",
     );
   }
 }
