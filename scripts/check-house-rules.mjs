@@ -134,6 +134,7 @@ const MAY_BLOCK = {
   "watchdog/protocol.ts": "openSync",
   "node/configured-fence.ts": "existsSync",
   "node/data-directory.ts": "all",
+  "node/owner.ts": "all",
   "node/open-storage.ts": "existsSync",
   "node/open-users.ts": "chmodSync statSync",
   "node/virtual-ips/host.ts": "readFileSync",

@@ -14,6 +14,7 @@ import { lockDirectory, rocksProblem, type StoreKind, storeOf } from "../storage
 import { makeDirectory } from "../storage/journal/files.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 import { quoted } from "../wire/shell.js";
+import { ownedLike } from "./owner.js";
 import { storageExit } from "./storage-exits.js";
 
 /** Makes the directory of a node and checks that it can be written. */
@@ -22,7 +23,9 @@ export function prepareDataDirectory(directory: string): void {
     makeDirectory(directory, 0o750);
     accessSync(directory, constants.R_OK | constants.W_OK | constants.X_OK);
     // A file system that the kernel has made read-only after an error still grants access; only opening a file tells.
-    closeSync(openSync(join(directory, "log"), "a"));
+    const log = join(directory, "log");
+    closeSync(openSync(log, "a"));
+    ownedLike(log, directory);
   } catch (error) {
     throw new NodeExitError(
       NODE_EXIT.dataUnwritable,

@@ -8,7 +8,7 @@ import type { WholeState } from "../replica/index.js";
 import type { NodeConfig } from "../node/config.js";
 import { loadDirectory, membersOf, offline, openDirectory, renew } from "./begin.js";
 import { abandonDestructive } from "./half-done.js";
-import { ownedLike } from "./owner.js";
+import { ownedLike } from "../node/owner.js";
 
 /** A surviving member of a cluster that has lost its quorum, loaded from its data directory. Must be closed. */
 export class Survivor {

@@ -11,7 +11,7 @@ import type { NodeConfig } from "../node/config.js";
 import { prepareDataDirectory } from "../node/data-directory.js";
 import { quoted } from "../wire/shell.js";
 import { loadDirectory, membersOf, openDirectory, renew, uidOf } from "./begin.js";
-import { ownedLike } from "./owner.js";
+import { ownedLike } from "../node/owner.js";
 import { recordsOf, type SnapshotFile } from "./snapshot-file.js";
 
 /** Changes written per batch. */
