@@ -2,12 +2,16 @@ import assert from "node:assert/strict";
 import { build } from "../../src/runtime/version.js";
 import { must } from "../lab/bare-hosts.js";
 import { step } from "../lab/deployment.js";
+import type { Host } from "../lab/host.js";
+import { commandsOf } from "../lab/manual.js";
 import { WITHIN_MS } from "../lab/processes.js";
 import { releaseDeb } from "../package/deb.js";
+import { until } from "../until.js";
 import { everything, useSystemdSite } from "./systemd-site.js";
 
 /** 0.5.0, the last release that accepts `nfs.delegations: all`. */
 const RELEASE = "07da521e";
+const PAGE = "reference/deploying/deploy";
 const INIT = step("Coordinators alone").split("\n")[0] ?? "false";
 
 describe("holdfast deploy under systemd, on a cluster of 0.5.0", function () {
@@ -41,5 +45,106 @@ describe("holdfast deploy under systemd, on a cluster of 0.5.0", function () {
     await everything(site.lab.operator, "holdfast deploy --yes --overwrite");
     for (const host of site.lab.hosts) assert.equal((await must(host, "holdfast --version")).trim(), build);
     assert.equal(await site.lapses(), "");
+  });
+});
+
+describe("holdfast deploy under systemd, through the loss of hosts", function () {
+  this.timeout(10 * WITHIN_MS);
+  const site = useSystemdSite(4);
+  let operator: Host;
+  const first = () => [1, 2, 3].map((i) => site.host(i));
+  const deploy = (flags = "") => everything(operator, `holdfast deploy --yes ${flags}`);
+  const voters = async () => (await site.healthyStatus()).match(/^n\d(?= .*\b(leader|follower)\b)/gm)?.sort();
+  const token = async () => BigInt(await must(operator, "holdfast lock probe -- printenv HOLDFAST_TOKEN"));
+
+  before(async () => {
+    operator = site.lab.operator;
+    await site.installPackage();
+    await must(operator, INIT);
+    await deploy();
+  });
+
+  it("changes the lease again and again, and a job keeps its lock", async () => {
+    const job = "holdfast lock job -- sh -c 'echo >held; sleep infinity'";
+    await must(operator, `systemd-run --unit=job --uid=root --same-dir ${job}`);
+    await until("the job runs", WITHIN_MS, () => must(operator, "cat held"), 200);
+    for (const leaseMs of [10_000, undefined, 1_500, 5_000, 2_000, undefined])
+      await site.changeLease(leaseMs);
+    await must(operator, "systemctl is-active job");
+  });
+
+  it("stops no voter beside a dead one, also with --force", async () => {
+    await site.host(3).powerOff();
+    const before = await site.fingerprint();
+    site.editPlan({ "settings.logLevel": "warn" });
+    await site.stops("holdfast deploy --yes --host n1", /n3 is unreachable/);
+    await site.stops(
+      "holdfast deploy --yes --host n1 --force",
+      /without n1, only 1 of the voters n1, n2, n3/,
+    );
+    assert.deepEqual(await site.fingerprint(), before);
+  });
+
+  it("installs the dead host's replacement before the others restart, and the job still has its lock", async () => {
+    const said = await everything(
+      operator,
+      `${commandsOf("operating/operations", "Adding or replacing")[0]} --yes`,
+    );
+    assert.deepEqual(said.match(/^n\d(?=: install the bundle)/gm)?.indexOf("n4"), 0);
+    assert.deepEqual(await voters(), ["n1", "n2", "n4"]);
+    await must(operator, "systemctl is-active job; systemctl stop job");
+  });
+
+  it("installs two new hosts beside a recovered one", async () => {
+    for (const i of [2, 3, 4]) await site.host(i).replaceDisk();
+    await must(
+      site.host(1),
+      `systemctl stop holdfast
+      sudo -u holdfast holdfast recover --config /etc/holdfast/node.yaml --yes
+      systemctl start holdfast`,
+    );
+    await until("n1 leads", WITHIN_MS, () => must(operator, "holdfast members"), 500);
+    await everything(operator, "holdfast add-host n2=10.77.0.2; holdfast add-host n3=10.77.0.3");
+    await deploy();
+    assert.deepEqual(await voters(), ["n1", "n2", "n3"]);
+  });
+
+  it("begins no new cluster on new disks, and goes on from a snapshot with greater tokens", async () => {
+    const before = await token();
+    await must(operator, "holdfast snapshot save FILE");
+    for (const host of first()) await host.replaceDisk();
+    await site.stops("holdfast deploy --yes", /deploy would start a new cluster/);
+    const [prepare, restore = "false", rest = "false"] = commandsOf(PAGE, "All disks are lost");
+    await everything(operator, prepare);
+    await everything(site.host(1), `${restore.replace("apt install", "$& --yes")} --yes`);
+    await everything(operator, `${rest} --yes`);
+    assert.deepEqual(await voters(), ["n1", "n2", "n3"]);
+    assert.ok((await token()) > before);
+  });
+
+  it("begins a new cluster with --new-cluster, which an older copy of the directory takes only with --adopt", async () => {
+    await must(operator, "cp -a holdfast-cluster copy");
+    for (const host of first()) await host.replaceDisk();
+    await deploy("--new-cluster");
+    assert.deepEqual(await voters(), ["n1", "n2", "n3"]);
+    await site.stops("holdfast deploy --yes --dir copy", /belongs to another cluster/);
+    await deploy("--dir copy --adopt");
+    assert.match(await deploy("--dir copy"), /Nothing to change/);
+  });
+
+  it("gives the hosts a new CA after the directory is lost, and restarts no node", async () => {
+    // The new directory lacks this setting at first, and so would restart the nodes.
+    site.editPlan({ "settings.logLevel": "error" });
+    await deploy();
+    const before = await site.pids();
+    const plan = site.read("cluster.yaml");
+    await must(operator, "rm -r holdfast-cluster");
+    const [init = "", dryRun = ""] = commandsOf(PAGE, "The directory is lost")[0].split("\n");
+    await everything(operator, init);
+    await site.stops(dryRun.replace("--dry-run", "--yes"), /cannot see whether a node may restart/);
+    await must(operator, "cat >holdfast-cluster/cluster.yaml", plan);
+    await deploy("--replace-ca");
+    assert.deepEqual(await voters(), ["n1", "n2", "n3"]);
+    assert.deepEqual(await site.restartedSince(before), []);
   });
 });
