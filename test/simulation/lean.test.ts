@@ -11,7 +11,8 @@ describe("simulation of the lean world", () => {
   it(`passes ${SEEDS.length} seeds from ${SEEDS[0]} on, the first one the same way twice`, async () => {
     const campaign = new Campaign(leanWorld);
     for (const seed of SEEDS) await campaign.run(seed, seed === SEEDS[0]);
-    for (const seed of FURTHER_SEEDS) if (campaign.unreached().length > 0) await campaign.run(seed, false);
+    for (const seed of [...leanWorld.situationSeeds, ...FURTHER_SEEDS])
+      if (campaign.unreached().length > 0) await campaign.run(seed, false);
     for (const report of campaign.failures) printFailure(report);
     assert.equal(campaign.failures.length, 0);
     assert.deepEqual(campaign.unreached(), []);

@@ -106,7 +106,8 @@ export const leanWorld: World = {
   name: "lean",
   situations: LEAN_SITUATIONS,
   seedsForSituations: 60,
-  situationSeeds: [],
+  // The first seeds have no holders of a named lock.
+  situationSeeds: [1_008, 1_011, 1_014],
   run: runLean,
 };
 
