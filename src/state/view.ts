@@ -162,7 +162,7 @@ export class View {
   *handlesAwaiting(clientGuid: Uint8Array): Iterable<HandleRecord> {
     for (const session of this.store.sessions.ofClient(idOf(clientGuid)))
       for (const row of session.handles)
-        if (row.isOpen && (row.isProtected || row.forgotten) && !row.isConnected && !row.isPosix)
+        if (row.isInPlace && (row.isProtected || row.forgotten) && !row.isConnected && !row.isPosix)
           yield row.toRecord();
   }
 
