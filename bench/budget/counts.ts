@@ -55,16 +55,21 @@ export function countBytes(node: BudgetNode): Promise<Table> {
 const ON_THE_LOOP =
   /^(TickObject|Microtask|WRITEWRAP|SHUTDOWNWRAP|TCP|HTTP|MESSAGEPORT|FILEHANDLE$|DIRHANDLE)/;
 
-/** Counts promises, timers, jobs for the thread pool, and the messages and wake-ups of worker threads, of which the log has one. */
+/**
+ * Counts promises, timers, trips to the thread pool and to workers, and the writes of the log. Until the log has started its own
+ * thread, its writes count as trips.
+ */
 export async function countResources(node: BudgetNode, sampling = USUAL): Promise<Table> {
-  const counts = { promises: 0, timers: 0, "pool trips": 0, "worker trips": 0 };
+  const counts = { promises: 0, timers: 0, trips: 0, "log writes": 0 };
   const init = (_: number, type: string) => {
     if (type === "PROMISE") counts.promises += 1;
     else if (type === "Timeout" || type === "Immediate") counts.timers += 1;
-    else if (!ON_THE_LOOP.test(type)) counts["pool trips"] += 1;
+    else if (!ON_THE_LOOP.test(type)) counts.trips += 1;
   };
-  const onTrip = () => void (counts["worker trips"] += 1);
-  const restores = [watch(Worker.prototype, "postMessage", onTrip), watch(Atomics, "notify", onTrip)];
+  const restores = [
+    watch(Worker.prototype, "postMessage", () => (counts.trips += 1)),
+    watch(Atomics, "notify", () => (counts["log writes"] += 1)),
+  ];
   const hook = createHook({ init }).enable();
   try {
     return await growthOf(node, sampling, () => ({ ...counts }));

@@ -70,6 +70,8 @@ const ALONE = [
   "shared-storage/dead-host.slow",
   "kernel/failover.slow",
   "integration/flight-recorder",
+  // A commit that misses the next call by 10 ms makes promises of its own.
+  "bench/budget.slow",
 ];
 /** These run in virtual time, like the simulations, or only compile. */
 const VIRTUAL = [
