@@ -1,4 +1,5 @@
-import type { RaftId, RoleChange, Term } from "../raft/index.js";
+import type { Message, RaftId, RoleChange, Term } from "../raft/index.js";
+import type { Timer } from "../runtime/api.js";
 import { rememberCommitted } from "./forgotten.js";
 import { leadershipOver } from "./forwarding.js";
 import { giveAway, leaderSeen } from "./leadership.js";
@@ -87,16 +88,25 @@ export function linkBroke(member: Member, peer: RaftId): void {
   elections.lost = peer;
   elections.lostSinceMs = member.clock.monotonicMs();
   elections.lostTerm = raft.status().term;
-  tryLater(member, rank * RANK_STEP_MS + member.random.below(FIRST_SPREAD_MS));
+  elections.firstTry = tryLater(member, rank * RANK_STEP_MS + member.random.below(FIRST_SPREAD_MS));
+}
+
+/** A candidate that lacks the leader's last batch cannot win, so this member does not wait for its place in line. */
+export function preVoteAsked(member: Member, { index }: Message): void {
+  const { elections, raft, raftId, position } = member;
+  if (elections.lost === 0 || elections.firstTry === null || index >= raft.status().lastIndex) return;
+  elections.firstTry.cancel();
+  elections.firstTry = null;
+  tryLater(member, Math.max(0, rankAfter(elections.lost, raftId, position.confState) - 1) * FIRST_SPREAD_MS);
 }
 
 function standsNever({ stopping, dead, role }: Member): boolean {
   return stopping || dead !== null || role.isLeader;
 }
 
-function tryLater(member: Member, delayMs: number): void {
+function tryLater(member: Member, delayMs: number): Timer {
   const { lost } = member.elections;
-  member.scheduler.after(delayMs, () => {
+  return member.scheduler.after(delayMs, () => {
     if (member.elections.lost === lost) tryToFollow(member, lost);
   });
 }
@@ -104,6 +114,7 @@ function tryLater(member: Member, delayMs: number): void {
 function tryToFollow(member: Member, lost: RaftId): void {
   const { elections, raft } = member;
   const nowMs = member.clock.monotonicMs();
+  elections.firstTry = null;
   const { role, term, leader } = raft.status();
   const back = leader !== 0 || member.connected.has(lost) || standsNever(member);
   if (back || nowMs - elections.lostSinceMs > GIVE_UP_MS) {
@@ -111,7 +122,7 @@ function tryToFollow(member: Member, lost: RaftId): void {
     return;
   }
   const waitMs = role === "candidate" ? ownElection(member, nowMs, term) : othersElection(member, term);
-  if (waitMs > 0) return tryLater(member, waitMs);
+  if (waitMs > 0) return void tryLater(member, waitMs);
   elections.candidateSinceMs = 0;
   elections.plannedFor = `the link to leader ${lost} broke`;
   // With a pre-vote, so that a living leader is not disturbed.

@@ -2,13 +2,14 @@ import { type Message, MessageKind, type RaftId } from "../raft/index.js";
 import type { PeerEvents } from "../transport/api.js";
 import { fromWire } from "../transport/raft-codec.js";
 import type { v1 } from "../wire/index.js";
-import { linkBroke } from "./elections.js";
+import { linkBroke, preVoteAsked } from "./elections.js";
 import { lookForLoss } from "./forgotten.js";
 import { forwardReceived, forwardRefused } from "./forwarding.js";
 import { muted, peerAccepted, peerRejected } from "./meetings.js";
 import type { Member } from "./member.js";
 import type { StagedSnapshot } from "./member-state.js";
 import { heardFrom, reportReceived } from "./peer-reports.js";
+import { noteAcknowledgement } from "./sending.js";
 import { receiveSnapshot } from "./snapshot-receiver.js";
 import { digestReceived, ignores } from "./state-comparison.js";
 import { drain, hasWork } from "./turn.js";
@@ -65,6 +66,8 @@ function takeMessage(member: Member, from: RaftId, wire: v1.IRaftMessage): void 
   // Its data comes by a stream of its own; without that it promises what this disk does not hold.
   if (message.kind === MessageKind.Snapshot || ignores(member, message)) return;
   lookForLoss(member, message);
+  if (message.kind === MessageKind.AppendResponse) noteAcknowledgement(member, message);
+  if (message.kind === MessageKind.PreVote) preVoteAsked(member, message);
   member.raft.step(message);
 }
 

@@ -31,13 +31,20 @@ export class Passed {
 }
 
 /** What a peer knows in the present term, and what is kept from it. */
-export interface Peer {
+export class Peer {
   /** The highest commit index that it was sent. */
-  told: Index;
+  told: Index = 0;
   /** How much of the leader's log it knows to be on the leader's disk. */
-  noticed: Index;
-  held: Message | null;
-  sinceMs: number;
+  noticed: Index = 0;
+  /** The highest index that it has acknowledged. */
+  acknowledged: Index = 0;
+  /** That index was committed without it. */
+  isSpare = false;
+  /** When it was last sent entries that had not waited. */
+  sentMs = -Infinity;
+  /** Appends that wait, in their order. Only the last can be without entries. */
+  held: Message[] = [];
+  sinceMs = 0;
 }
 
 /** Appends that are kept back, and what the peers were told. */
@@ -114,6 +121,8 @@ export class Elections {
   /** The latest term that was seen since then. */
   lostTerm: Term = 0;
   candidateSinceMs = 0;
+  /** Runs until this member campaigns for the first time since then. */
+  firstTry: Timer | null = null;
 }
 
 type Callback = (error: v1.IErrorDetail | null) => void;

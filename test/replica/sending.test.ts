@@ -1,9 +1,11 @@
 import assert from "node:assert/strict";
 import { Entry, EntryKind, Message, MessageKind, type RaftId } from "../../src/raft/index.js";
 import {
+  BATCH_MS,
   COMMIT_HOLD_MS,
   hastenCommit,
   isUrgent,
+  noteAcknowledgement,
   QUIET_COMMIT_HOLD_MS,
   sendMessages,
 } from "../../src/replica/sending.js";
@@ -128,6 +130,75 @@ describe("sending: a commit index that would go alone", () => {
     assert.deepEqual(sent(), [[3, 5]]);
     await world.pass(10 * HOLD_MS);
     assert.deepEqual(sent(), []);
+  });
+});
+
+describe("sending: entries for a follower that the commits do not need", () => {
+  /** Entry 1 is applied, and peer 3 has acknowledged it too late. */
+  function withSpare(lastOf: Record<RaftId, number> = {}) {
+    const leader = start(lastOf);
+    const acknowledge = (from: RaftId, index: number) =>
+      noteAcknowledgement(
+        leader.member,
+        Object.assign(new Message(MessageKind.AppendResponse, from, 1, 3), { index }),
+      );
+    const entry = (to: RaftId, index: number, commit = index - 1) =>
+      Object.assign(append(to, commit, [1]), { index: index - 1 });
+    const toBoth = (index: number) => leader.send(entry(2, index), entry(3, index));
+    toBoth(1);
+    acknowledge(2, 1);
+    leader.member.position.index = 1;
+    acknowledge(3, 1);
+    leader.sent();
+    return { ...leader, acknowledge, entry, toBoth, receivers: () => leader.sent().map(([to]) => to) };
+  }
+
+  it("go as one batch, in their order, when no other message comes", async () => {
+    const { world, toBoth, receivers, sent } = withSpare();
+    toBoth(2);
+    toBoth(3);
+    assert.deepEqual(receivers(), [2, 2]);
+    await world.pass(BATCH_MS);
+    assert.deepEqual(sent(), [
+      [3, 1],
+      [3, 2],
+    ]);
+  });
+
+  it("go at once after a pause, so rare commits wait for the faster follower", async () => {
+    const { world, toBoth, receivers } = withSpare();
+    await world.pass(BATCH_MS);
+    toBoth(2);
+    assert.deepEqual(receivers(), [2, 3]);
+  });
+
+  it("go before any other message to it", () => {
+    const { send, entry, frames } = withSpare();
+    send(entry(3, 2));
+    send(message(MessageKind.Heartbeat, 3));
+    assert.deepEqual(
+      frames.flatMap(({ frame }) => (frame.raft?.messages ?? []).map(({ entries }) => entries?.length ?? 0)),
+      [1, 0],
+    );
+  });
+
+  it("go at once when it waits for its own command, or catches up", () => {
+    const waiting = withSpare({ 3: 2 });
+    waiting.toBoth(2);
+    assert.deepEqual(waiting.receivers(), [2, 3]);
+    const { send, entry, receivers } = withSpare();
+    send(entry(3, 2, 900));
+    assert.deepEqual(receivers(), [3]);
+  });
+
+  it("go at once from its first acknowledgement that a commit has waited for", () => {
+    const { member, acknowledge, toBoth, receivers } = withSpare();
+    acknowledge(3, 2);
+    member.position.index = 2;
+    acknowledge(3, 2);
+    acknowledge(2, 2);
+    toBoth(3);
+    assert.deepEqual(receivers(), [3]);
   });
 });
 
