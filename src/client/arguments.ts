@@ -2,7 +2,7 @@
  * Rejects what a program passes, and a stream cannot carry. Such a request would end the stream that all calls share, and be sent
  * again on the next one.
  */
-import { isUint8Array } from "node:util/types";
+import { isAnyArrayBuffer, isUint8Array } from "node:util/types";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { U64_MAX } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
@@ -24,6 +24,7 @@ function shown(value: unknown): string {
   if (typeof value === "bigint") return `${value}n`;
   if (typeof value === "function") return "a function";
   if (typeof value !== "object") return String(value as number);
+  if (isAnyArrayBuffer(value) || ArrayBuffer.isView(value)) return `of the type ${value.constructor.name}`;
   try {
     return shorten(JSON.stringify(value), SHOWN_MAX);
   } catch {
@@ -60,8 +61,12 @@ export function checkOptions(options: unknown, names: readonly string[]): void {
 }
 
 /** The generated code takes an object or a number for no bytes at all, so `checkSendable` never sees it. */
-export function checkBytes(name: string, value: unknown): void {
-  if (value !== undefined && !isUint8Array(value)) throw invalid(name, value, "a Uint8Array");
+export function checkBytes(name: string, value: unknown): asserts value is Uint8Array {
+  if (!isUint8Array(value)) throw invalid(name, value, "a Uint8Array");
+}
+
+export function checkOptionalBytes(name: string, value: unknown): void {
+  if (value !== undefined) checkBytes(name, value);
 }
 
 /** A deadline that is no number would never pass. */

@@ -279,6 +279,7 @@ export class CallBook implements CallTaker, QueueOwner {
     // A handle that could not be taken up any more, and a close of it that may have been carried out: it was.
     if (body.close && call.uncertain && handle?.status !== "open")
       return void this.#settle(call, { id: call.id, close: {} });
+    if (handle?.status === "lost") return this.#fail(call, handleGone(handle));
     if (handle?.status !== "open" || ++call.reclaims > RECLAIMS_MAX || call.abandoned)
       return this.#fail(call, error);
     call.stage = "reclaiming";
@@ -287,7 +288,7 @@ export class CallBook implements CallTaker, QueueOwner {
     if (isBack === null || this.#isElsewhere(call)) return this.queue.again(call);
     // Rejected for the moment only, the handle is asked for again once the call is rejected again.
     if (!isBack && handle.status === "open") return this.queue.pause(call, retryAfter(error));
-    if (!isBack) return this.#fail(call, error);
+    if (!isBack) return this.#fail(call, handleGone(handle));
     // The rejection may be stored under the present id, and the repeat would get it again. But what may have happened
     // under an id is asked for under that id and no other.
     if (!call.uncertain) this.queue.dropId(call);

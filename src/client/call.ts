@@ -132,8 +132,9 @@ export class Call {
 /** What a followed-up call came to; `result` as `CallBook` settles with it: null says that it has not happened. */
 export function outcomeOf(result: v1.IFileResponse | HoldfastError | null): Outcome {
   if (result === null) return { kind: "not-done" };
-  if (result instanceof HoldfastError) return { kind: "failed", error: result };
-  return { kind: "done", response: result };
+  if (!(result instanceof HoldfastError)) return { kind: "done", response: result };
+  const isGivenUp = result.code === ErrorCode.CANCELLED || result.code === ErrorCode.DEADLINE_EXCEEDED;
+  return isGivenUp ? { kind: "not-done" } : { kind: "failed", error: result };
 }
 
 /** Milliseconds for which an error asks not to be bothered; zero: it does not say. */
@@ -147,10 +148,18 @@ export function tooLate({ spec }: Call): string {
   return `the deadline passed while waiting for a lock on ${spec.handle?.path ?? "a file"}; holdfast locks shows the holder`;
 }
 
+/** The library mends these by itself. They would tell a program of slots, or that a handle is closed which is not. */
+const OWN_MATTERS: ReadonlySet<ErrorCode> = new Set([
+  ErrorCode.SEQUENCE_MISORDERED,
+  ErrorCode.FILE_CLOSED,
+  ErrorCode.CANCELLED,
+]);
+
 /** What a caller gets whose call has not happened: at the deadline the reason says more than the deadline itself. */
 export function rejection(call: Call, why: HoldfastError): HoldfastError {
   const last = call.lastError;
-  if (last === null) return new HoldfastError(why.code, `${why.message}; it was not done`);
+  if (last === null || OWN_MATTERS.has(last.code))
+    return new HoldfastError(why.code, `${why.message}; it was not done`);
   const extras = { ...last.extras, cause: why };
   return new HoldfastError(last.code, `${last.message} (${why.message}; it was not done)`, extras);
 }

@@ -6,6 +6,7 @@ import { copyOf } from "../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { fromBigInt, v1 } from "../wire/index.js";
 import type { AccessOption, DispositionOption } from "./access.js";
+import { checkBytes } from "./arguments.js";
 import type { CallOptions, CallSpec } from "./call.js";
 import type { HandleState } from "./handle-state.js";
 import { listEntries } from "./listing.js";
@@ -153,6 +154,7 @@ export class Handle {
 
   /** Writes all of `data` at `offset`. On a persistent handle it is on stable storage when this resolves. */
   async write(offset: number, data: Uint8Array, options?: CallOptions): Promise<void> {
+    checkBytes("data", data);
     const chunk = this.#chunkBytes();
     const parts: Promise<v1.IFileResponse>[] = [];
     for (let at = 0; at < data.length || at === 0; at += chunk) {
@@ -171,6 +173,7 @@ export class Handle {
 
   /** Adds `data` at the end of the file, once, wherever the end is; resolves with the offset that it got. */
   async append(data: Uint8Array, options?: CallOptions): Promise<number> {
+    checkBytes("data", data);
     if (data.length > this.#chunkBytes())
       throw new HoldfastError(ErrorCode.LIMIT_EXCEEDED, `an append of ${data.length} bytes`, {
         next: `append at most ${this.#chunkBytes()} bytes at a time`,
@@ -286,6 +289,7 @@ export class Handle {
 
   /** Takes the `parts` owner (1), group (2) and DACL (4) from a security descriptor. Needs WRITE_OWNER or WRITE_DAC. */
   async setSecurityDescriptor(descriptor: Uint8Array, parts: number, options?: CallOptions): Promise<void> {
+    checkBytes("descriptor", descriptor);
     await this.#setInfo({ security: { descriptor, parts } }, options);
   }
 

@@ -49,7 +49,8 @@ export { parsePath, type FilePath } from "./paths.js";
 export type { ReadContentOptions, SmallFile } from "./read-content.js";
 export { Session, type InDirectory, type OpenOptions } from "./session.js";
 export type { ClientNetwork, ClientStream, StreamEvents } from "./transport-api.js";
-export type { Content, ReadableFile, WriteContentOptions } from "./write-content.js";
+export type { Content, ReadableFile } from "./content-source.js";
+export type { WriteContentOptions } from "./write-content.js";
 
 /**
  * Opens a session with a cluster. Rejects with a HoldfastError that names every node and its reason when none takes it

@@ -4,7 +4,7 @@ import { BusyMap } from "../runtime/busy-map.js";
 import { within } from "../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
-import { checkBytes } from "./arguments.js";
+import { checkOptionalBytes } from "./arguments.js";
 import { isFenced, type KeyCommands, type OwnedKey } from "./key-commands.js";
 import { KeyQueues } from "./key-queues.js";
 import { type Run, Tenure, type TenureHost } from "./key-tenure.js";
@@ -62,7 +62,7 @@ export class KeyWork {
       nowMs: () => runtime.clock.monotonicMs(),
       leaseLeftMs: () => server.leaseLeftMs(),
       store: async (tenure, state) => {
-        checkBytes("state", state);
+        checkOptionalBytes("state", state);
         if (server.usesOnce && (this.#turns.isBusy(tenure.key) || isOutcome(tenure.state)))
           throw new HoldfastError(
             ErrorCode.PRECONDITION_FAILED,

@@ -4,7 +4,14 @@ import type { Runtime } from "../runtime/api.js";
 import { within } from "../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
-import { checkBytes, checkedDeadline, checkFunction, checkOptions, checkText, invalid } from "./arguments.js";
+import {
+  checkOptionalBytes,
+  checkedDeadline,
+  checkFunction,
+  checkOptions,
+  checkText,
+  invalid,
+} from "./arguments.js";
 import { CoordinatorLink, type LinkSettings } from "./coordinator-link.js";
 import { hasCode, KeyCommands, type OwnedKey } from "./key-commands.js";
 import { KeyEvents, tell } from "./key-events.js";
@@ -285,7 +292,7 @@ export class ResumeKeys {
     options: KeyCallOptions & KeyLifetime & { readonly expectEpoch?: number } = {},
   ): Promise<v1.IResumeKeyRecord> {
     checkText("key", key);
-    checkBytes("state", state);
+    checkOptionalBytes("state", state);
     checkOptions(options, DURATIONS);
     const atMs = this.#deadline(options);
     const claim = { key, state, ...lifetimeOf(options), expectEpoch: options.expectEpoch ?? 0 };
@@ -303,7 +310,7 @@ export class ResumeKeys {
     options: KeyCallOptions & { readonly expectVersion?: number } = {},
   ): Promise<v1.IResumeKeyRecord> {
     checkText("key", key);
-    checkBytes("state", state);
+    checkOptionalBytes("state", state);
     this.#requests?.forget(key);
     return this.#commands.store({ key, epoch }, state, options.expectVersion ?? 0, this.#deadline(options));
   }

@@ -2,6 +2,7 @@ import type { Runtime } from "../runtime/api.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { packsOf } from "../wire/packs.js";
+import { checkBytes, invalid } from "./arguments.js";
 import { type CallOptions, callOptions } from "./call.js";
 import type { SessionEngine } from "./engine.js";
 import { parsePath } from "./paths.js";
@@ -54,7 +55,7 @@ export async function makeFilledDirectory(
   const errors: unknown[] = [];
   let isStaged = false;
   try {
-    for (const pack of packsOf(files, ({ content }) => content.length, chunkBytesMax)) {
+    for (const pack of packsOf(checked(files), ({ content }) => content.length, chunkBytesMax)) {
       while (inFlight.size >= AHEAD) await Promise.race(inFlight);
       if (errors.length > 0) break;
       isStaged = true;
@@ -79,6 +80,17 @@ export async function makeFilledDirectory(
     // What is not given up now goes with the session.
     if (isStaged && !open) void stage({ discard: true }).catch(() => undefined);
     throw error;
+  }
+}
+
+/** A node takes a name that comes twice for a repeated message. */
+function* checked(files: Iterable<NewFile>): Generator<NewFile> {
+  const names = new Set<string>();
+  for (const file of files) {
+    checkBytes(`the content of ${file.name}`, file.content);
+    if (names.has(file.name)) throw invalid("the name of two files", file.name, "a name for each");
+    names.add(file.name);
+    yield file;
   }
 }
 

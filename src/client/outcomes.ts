@@ -4,7 +4,7 @@ import type { v1 } from "../wire/index.js";
 import { BoundedMap } from "../runtime/bounded-map.js";
 
 /**
- * What became of a call whose caller had stopped waiting. `not-done`: it never reached the log and never will; the caller
+ * What became of a call whose caller had stopped waiting. `not-done`: it has had no effect and never will; the caller
  * may ask again.
  */
 export type Outcome =

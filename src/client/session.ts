@@ -6,8 +6,10 @@ import type { v1 } from "../wire/index.js";
 import { FENCE_INSTANCE } from "../wire/named-locks.js";
 import { Access, type AccessOption, accessBits, type DispositionOption, dispositionOf } from "./access.js";
 import { type KindOption, kindOf } from "./access.js";
+import { checkOptionalBytes } from "./arguments.js";
 import { type CallOptions, callOptions } from "./call.js";
 import type { ConnectionState } from "./connection-table.js";
+import type { Content } from "./content-source.js";
 import type { SessionEngine } from "./engine.js";
 import type { SessionEvents } from "./events.js";
 import { basicInfoOf, type FileAttributes, Handle } from "./handle.js";
@@ -19,7 +21,7 @@ import { type DirectoryOptions, makeFilledDirectory, type NewFile } from "./new-
 import type { Outcome } from "./outcomes.js";
 import { parsePath, pathInShare } from "./paths.js";
 import { readContent, type ReadContentOptions, readTogether, type SmallFile } from "./read-content.js";
-import { type Content, writeContent, type WriteContentOptions } from "./write-content.js";
+import { writeContent, type WriteContentOptions } from "./write-content.js";
 
 /** How to open a file; everything has a default. */
 export interface OpenOptions extends CallOptions {
@@ -149,6 +151,8 @@ export class Session {
   /** Opens "share:/path". */
   async open(file: string, options: OpenOptions = {}): Promise<Handle> {
     const { share, path } = parsePath(file);
+    checkOptionalBytes("createGuid", options.createGuid);
+    checkOptionalBytes("blob", options.blob);
     const createGuid = options.createGuid ?? this.#runtime.random.bytes(16);
     const kind = kindOf(options.kind ?? "persistent");
     const open: v1.IOpenRequest = {
@@ -171,14 +175,27 @@ export class Session {
     if (options.appInstance) open.appInstance = options.appInstance;
     if (options.blob) open.blob = options.blob;
     if (open.lease?.key) this.#engine.expectLease(open.lease.key);
-    const response = await this.#opened(open, options);
-    const opened = response.open ?? {};
-    const state = new HandleState(opened, { share, path, createGuid, kind }, this.#engine);
-    this.#engine.addHandle(state);
-    return new Handle(state, opened);
+    const handleOf = (response: v1.IFileResponse) => {
+      const opened = response.open ?? {};
+      const state = new HandleState(opened, { share, path, createGuid, kind }, this.#engine);
+      this.#engine.addHandle(state);
+      return new Handle(state, opened);
+    };
+    // The caller has got OUTCOME_UNKNOWN, and no handle that it could close.
+    const closeLate = (outcome: Outcome) => {
+      if (outcome.kind === "done")
+        handleOf(outcome.response)
+          .close({ deadlineMs: Infinity })
+          .catch(() => undefined);
+    };
+    return handleOf(await this.#opened(open, options, closeLate));
   }
 
-  async #opened(open: v1.IOpenRequest, options: OpenOptions): Promise<v1.IFileResponse> {
+  async #opened(
+    open: v1.IOpenRequest,
+    options: OpenOptions,
+    onOutcome: (outcome: Outcome) => void,
+  ): Promise<v1.IFileResponse> {
     const { clock, scheduler } = this.#runtime;
     const untilMs = clock.monotonicMs() + (options.deadlineMs ?? this.#engine.settings.deadlineMs);
     for (;;) {
@@ -188,6 +205,7 @@ export class Session {
           body: { open },
           mutating: true,
           options: copyOf(options, { deadlineMs }),
+          onOutcome,
         });
       } catch (error) {
         const taken = error instanceof HoldfastError && error.code === ErrorCode.SHARING_VIOLATION;

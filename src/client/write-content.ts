@@ -1,10 +1,10 @@
 import type { Clock, Runtime } from "../runtime/api.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
-import type { v1 } from "../wire/index.js";
-import { pieceOf } from "../wire/piece.js";
+import { v1 } from "../wire/index.js";
 import { isZeros } from "../wire/same-bytes.js";
 import type { DispositionOption } from "./access.js";
 import { type CallOptions, callOptions } from "./call.js";
+import { type Content, cut } from "./content-source.js";
 import type { SessionEngine } from "./engine.js";
 import type { Opener } from "./handle.js";
 import { parsePath } from "./paths.js";
@@ -22,14 +22,6 @@ export interface WriteContentOptions extends CallOptions {
   readonly mode?: number;
   /** When the content was last changed, as Unix time; before 1970 below zero. Default: now. */
   readonly modifiedMs?: number;
-}
-
-/** Bytes, text, a stream of pieces, or a local file that is open for reading, which costs least. */
-export type Content = Uint8Array | string | AsyncIterable<Uint8Array> | Iterable<Uint8Array> | ReadableFile;
-
-/** An open file as node:fs/promises has it. It is read from where it stands, and not closed. */
-export interface ReadableFile {
-  read(into: Uint8Array, at: number, length: number, position: null): Promise<{ readonly bytesRead: number }>;
 }
 
 /** Of `writeFile`: these replace the whole content, and may so be done at once at the end. */
@@ -96,7 +88,7 @@ async function putWhole(
   let isStaged = false;
   const chunk = chunkOf(session, options);
   const spare: Uint8Array[] = [];
-  const pieces = cut(source, chunk, spare);
+  const pieces = cut(source, chunk, spare, options.signal);
   try {
     const first = await pieces.next();
     const all = first.done === true ? NO_BYTES : first.value;
@@ -138,6 +130,8 @@ async function writeInPlace(
   options: WriteContentOptions,
 ): Promise<number> {
   const { session } = client;
+  const spare: Uint8Array[] = [];
+  const pieces = cut(source, chunkOf(session, options), spare, options.signal);
   const handle = await session.open(file, {
     ...callOptions(options),
     disposition: options.disposition ?? "overwrite-if",
@@ -145,20 +139,23 @@ async function writeInPlace(
   });
   let failed = true;
   try {
-    const spare: Uint8Array[] = [];
-    const pieces = cut(source, chunkOf(session, options), spare);
     const bytes = await pour(
       pieces,
       { ...options, from: 0, spare, clock: client.runtime.clock },
       (offset, piece) => handle.write(offset, piece, callOptions(options)),
     );
+    const hasOldTail =
+      handle.createAction === v1.CreateAction.OPENED && (handle.info.size ?? Infinity) > bytes;
+    if (hasOldTail) await handle.truncate(bytes, callOptions(options));
     await handle.flush(callOptions(options));
     if (options.modifiedMs !== undefined && options.modifiedMs >= 0)
       await handle.setAttributes({ modifiedMs: Math.round(options.modifiedMs) }, callOptions(options));
     failed = false;
     return bytes;
   } finally {
-    const closing = handle.close(callOptions(options));
+    // The signal that has ended the writing must not keep the handle open.
+    const { signal: _, ...unsignalled } = callOptions(options);
+    const closing = handle.close(unsignalled);
     // After a failure the first error is the one to tell.
     await (failed ? closing.catch(() => undefined) : closing);
   }
@@ -206,59 +203,4 @@ async function pour(
   }
   while (window.length > 0) await oldest();
   return sent;
-}
-
-/**
- * Pieces of exactly `chunk` bytes, the last one shorter, whatever the source's own pieces are; one at least. `spare`: pieces
- * that were sent, whose memory may be filled again.
- */
-async function* cut(source: Content, chunk: number, spare: Uint8Array[]): AsyncGenerator<Uint8Array> {
-  const whole = typeof source === "string" ? new TextEncoder().encode(source) : source;
-  if (whole instanceof Uint8Array) {
-    for (let at = 0; at < whole.length || at === 0; at += chunk) yield whole.subarray(at, at + chunk);
-    return;
-  }
-  const allocate = () => {
-    const piece = spare.pop();
-    return piece?.length === chunk ? piece : pieceOf(chunk);
-  };
-  yield* Symbol.asyncIterator in whole || Symbol.iterator in whole
-    ? gathered(whole, allocate)
-    : read(whole, allocate);
-}
-
-async function* gathered(
-  parts: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
-  allocate: () => Uint8Array,
-): AsyncGenerator<Uint8Array> {
-  let piece = allocate();
-  let filled = 0;
-  let any = false;
-  for await (const part of parts)
-    for (let at = 0; at < part.length; ) {
-      const taken = part.subarray(at, at + piece.length - filled);
-      piece.set(taken, filled);
-      filled += taken.length;
-      at += taken.length;
-      if (filled < piece.length) continue;
-      yield piece;
-      any = true;
-      piece = allocate();
-      filled = 0;
-    }
-  if (filled > 0 || !any) yield piece.subarray(0, filled);
-}
-
-async function* read(file: ReadableFile, allocate: () => Uint8Array): AsyncGenerator<Uint8Array> {
-  for (let any = false; ; any = true) {
-    const piece = allocate();
-    let filled = 0;
-    for (let ended = false; !ended && filled < piece.length; ) {
-      const { bytesRead } = await file.read(piece, filled, piece.length - filled, null);
-      filled += bytesRead;
-      ended = bytesRead === 0;
-    }
-    if (filled > 0 || !any) yield piece.subarray(0, filled);
-    if (filled < piece.length) return;
-  }
 }

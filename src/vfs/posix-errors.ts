@@ -30,13 +30,14 @@ const CODES: Record<string, ErrorCode> = {
 /** They share their file status with other causes, which programs tell apart. */
 const NAMED: ReadonlySet<string> = new Set(["EDQUOT", "EFBIG", "EMLINK", "ENAMETOOLONG"]);
 
-/** The file status for each errno that a wrong name causes. */
+/** The words for the errnos that users meet most. */
 const WORDS: Record<string, string> = {
   ENOENT: "no such file or directory",
   EEXIST: "already exists",
   ENOTDIR: "it is a file, not a directory",
   EISDIR: "it is a directory",
   ENOTEMPTY: "the directory is not empty",
+  ENOSPC: "the share's storage is full (ENOSPC)",
 };
 
 /**

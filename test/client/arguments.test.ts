@@ -8,6 +8,7 @@ import { World } from "./world.js";
 
 const LONE = "a\ud800";
 const STATE = text("state");
+const BUFFER = new ArrayBuffer(4) as never;
 const STEPS = { intent: () => null, effect: () => assert.fail("the effect runs") };
 const invalid = (message: RegExp) => ({ code: ErrorCode.INVALID_ARGUMENT, message });
 
@@ -89,6 +90,10 @@ describe("client: arguments that cannot be sent", () => {
       [() => session.open(`${LONE}:/a`), /^share is /],
       [() => session.open("demo:/a", { fence: 0.5 }), /is 0.5: an integer/],
       [() => session.open("demo:/a", { blob: "text" as never }), /^blob is "text": a Uint8Array/],
+      [() => session.open("demo:/a", { blob: BUFFER }), /^blob is of the type ArrayBuffer: a Uint8Array/],
+      [() => handle.append(BUFFER), /^data is of the type ArrayBuffer: /],
+      [() => handle.write(0, "text" as never), /^data is "text": /],
+      [() => handle.setSecurityDescriptor(BUFFER, 4), /^descriptor is /],
       [() => session.rename("demo:/a", `demo:/${LONE}`), /^targetPath is /],
       [() => session.lookUpAccounts([LONE]), /^accounts is /],
       [() => session.lookUpAccounts(accounts), /do not fit into one request/],

@@ -58,6 +58,23 @@ describe(`client: deadlines and outcomes (SEED=${SEED})`, () => {
     assert.equal((error.cause as HoldfastError).code, ErrorCode.DEADLINE_EXCEEDED);
   });
 
+  it("tells of the deadline, and not of slots, when the node was busy with an earlier call", async () => {
+    const { world, cluster, handle } = await opened({}, 1);
+    cluster.interfere = (request) => (request.write ? reject(ErrorCode.SEQUENCE_MISORDERED, "slot 0") : null);
+    const error = await codeOf(world.settle(handle.append(text("x"), { deadlineMs: 800 })));
+    assert.equal(error.code, ErrorCode.DEADLINE_EXCEEDED);
+  });
+
+  it("finds out that a call was not done when its cancel was in time", async () => {
+    const { world, cluster, session, handle } = await opened();
+    cluster.interfere = (request) => (request.write ? reject(ErrorCode.CANCELLED, "by the client") : null);
+    const abort = new AbortController();
+    const appended = codeOf(handle.append(text("x"), { signal: abort.signal }));
+    abort.abort();
+    const requestId = requestIdOf(await appended);
+    assert.deepEqual(await world.settle(session.resolve(requestId)), { kind: "not-done" });
+  });
+
   it("waits for a file that another client keeps to itself, if it is told to, up to the deadline", async () => {
     const { world, cluster, session } = await start();
     let rejections = 3;

@@ -2,22 +2,11 @@
 import assert from "node:assert/strict";
 import { ErrorCode, type HoldfastError, type Session } from "../../src/client/index.js";
 import { Attribute } from "../../src/wire/attributes.js";
-import { TortureWorld } from "../torture/world.js";
-
-function inWorld(program: (world: TortureWorld) => Promise<void>): Promise<void> {
-  const world = new TortureWorld(1);
-  return world.drive(world.start().then(() => program(world)));
-}
-
-function told(call: Promise<unknown>): Promise<string> {
-  return call.then(
-    () => "success",
-    (error: HoldfastError) => error.codeName,
-  );
-}
+import type { TortureWorld } from "../torture/world.js";
+import { inWorld, told } from "./in-world.js";
 
 /** The next response of this kind is lost, and the session's node dies. */
-function crashBeforeResponse(world: TortureWorld, session: Session, kind: "write" | "lock"): void {
+function crashBeforeResponse(world: TortureWorld, session: Session, kind: "write" | "lock" | "open"): void {
   const gate = world.gateOf(session);
   gate.drops = (response) => {
     if (!response[kind]) return false;
@@ -67,6 +56,24 @@ describe("a call by path of the library", () => {
       await session.remove("ca:/f");
       assert.equal(await told(session.setAttributes("ca:/f", { readOnly: true })), "OBJECT_NAME_NOT_FOUND");
     }));
+});
+
+describe("a call that its program has given up", () => {
+  for (const crashes of [false, true])
+    it(`leaves no handle if it was an open${crashes ? ", also through a failover" : ""}`, () =>
+      inWorld(async (world) => {
+        const session = await world.library("one");
+        await session.writeFile("ca:/f", "");
+        if (crashes) crashBeforeResponse(world, session, "open");
+        const opened = session.open("ca:/f", { shareMode: {}, deadlineMs: crashes ? 50 : 1 });
+        const { code, extras } = await opened.then(
+          () => assert.fail("it is open"),
+          (error: HoldfastError) => error,
+        );
+        assert.equal(code, ErrorCode.OUTCOME_UNKNOWN);
+        assert.equal((await session.resolve(extras.requestId ?? "")).kind, "done");
+        await session.open("ca:/f", { waitForShare: true, deadlineMs: 1_000 });
+      }));
 });
 
 describe("a call through a non-durable handle whose node dies before the response", () => {
