@@ -31,5 +31,5 @@ EXPOSE 445 2049 7401 7501
 HEALTHCHECK --interval=5s --timeout=3s --start-period=20s \
   CMD ["node", "-e", "fetch(`http://${process.env.HOLDFAST_HEALTH ?? '127.0.0.1:7501'}/livez`).then((r) => process.exit(r.ok ? 0 : 1), () => process.exit(1))"]
 # node itself is the first process: it gets the SIGTERM of `docker stop` and stops gracefully.
-ENTRYPOINT ["node", "--max-semi-space-size=64", "--initial-old-space-size=192", "/usr/lib/holdfast/bin/holdfast.js"]
+ENTRYPOINT ["node", "--max-semi-space-size=64", "--initial-old-space-size=192", "--no-memory-reducer", "/usr/lib/holdfast/bin/holdfast.js"]
 CMD ["node", "--config", "/etc/holdfast/node.yaml"]

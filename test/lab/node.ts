@@ -5,12 +5,12 @@ import { START_POLL_MS, until } from "../until.js";
 import { PORTS } from "./addresses.js";
 import type { Host } from "./host.js";
 import { startKeepalived } from "./keepalived.js";
+import { NODE_FLAGS } from "../../src/node/process-settings.js";
 import type { Network } from "./network.js";
 import { end, isAlive, WITHIN_MS } from "./processes.js";
 import type { Storage } from "./storage.js";
 
-/** As in deploy/holdfast.service and deploy/holdfast-companion.service. */
-const NODE_FLAGS = ["--max-semi-space-size=64", "--initial-old-space-size=192"];
+/** As in deploy/holdfast-companion.service. */
 const WATCHDOG_FLAGS = ["--max-semi-space-size=1"];
 
 interface NodeSetup {
