@@ -5,8 +5,11 @@ import { pieceOf } from "../wire/piece.js";
 import { checkBytes, invalid } from "./arguments.js";
 import { orAborted } from "./race.js";
 
-/** Bytes, text, a stream of either, or a local file that is open for reading, which costs least. */
-export type Content = Part | AsyncIterable<Part> | Iterable<Part> | ReadableFile;
+/** Bytes, text, a stream of pieces, or a local file that is open for reading, which costs least. */
+export type Content = Uint8Array | string | AsyncIterable<Uint8Array> | Iterable<Uint8Array> | ReadableFile;
+
+/** The pieces may be text too. `Content` leaves that out, since programs read values of that type. */
+export type Source = Content | AsyncIterable<Part> | Iterable<Part>;
 
 type Part = Uint8Array | string;
 
@@ -20,7 +23,7 @@ export interface ReadableFile {
  * that were sent, whose memory may be filled again. Throws at once for what is no content.
  */
 export function cut(
-  source: Content,
+  source: Source,
   chunk: number,
   spare: Uint8Array[],
   signal: AbortSignal | undefined,

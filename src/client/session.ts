@@ -9,7 +9,7 @@ import { type KindOption, kindOf } from "./access.js";
 import { checkOptionalBytes } from "./arguments.js";
 import { type CallOptions, callOptions } from "./call.js";
 import type { ConnectionState } from "./connection-table.js";
-import type { Content } from "./content-source.js";
+import type { Source } from "./content-source.js";
 import type { SessionEngine } from "./engine.js";
 import type { SessionEvents } from "./events.js";
 import { basicInfoOf, type FileAttributes, Handle } from "./handle.js";
@@ -324,7 +324,7 @@ export class Session {
    * they are durable. The content takes its place at once, at the end: until then, and when something fails, the old file stands
    * there.
    */
-  writeFile(file: string, source: Content, options: WriteContentOptions = {}): Promise<number> {
+  writeFile(file: string, source: Source, options: WriteContentOptions = {}): Promise<number> {
     const client = { session: this, engine: this.#engine, runtime: this.#runtime };
     return writeContent(client, file, source, options);
   }

@@ -4,7 +4,7 @@ import { v1 } from "../wire/index.js";
 import { isZeros } from "../wire/same-bytes.js";
 import type { DispositionOption } from "./access.js";
 import { type CallOptions, callOptions } from "./call.js";
-import { type Content, cut } from "./content-source.js";
+import { cut, type Source } from "./content-source.js";
 import type { SessionEngine } from "./engine.js";
 import type { Opener } from "./handle.js";
 import { parsePath } from "./paths.js";
@@ -48,7 +48,7 @@ export interface WritingClient {
 export function writeContent(
   client: WritingClient,
   file: string,
-  source: Content,
+  source: Source,
   options: WriteContentOptions,
 ): Promise<number> {
   const { session } = client;
@@ -61,7 +61,7 @@ const NO_BYTES = new Uint8Array(0);
 async function putWhole(
   { session, engine, runtime }: WritingClient,
   file: string,
-  source: Content,
+  source: Source,
   options: WriteContentOptions,
 ): Promise<number> {
   const at = parsePath(file);
@@ -126,7 +126,7 @@ async function putWhole(
 async function writeInPlace(
   client: WritingClient,
   file: string,
-  source: Content,
+  source: Source,
   options: WriteContentOptions,
 ): Promise<number> {
   const { session } = client;
