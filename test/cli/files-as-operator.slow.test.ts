@@ -15,6 +15,7 @@ import {
   statSync,
   symlinkSync,
   truncateSync,
+  utimesSync,
   writeFileSync,
   writeSync,
 } from "node:fs";
@@ -353,10 +354,10 @@ describe("an operator's commands for files", function () {
   });
 
   it("count a file that has another name by now as present, anywhere in its share", async () => {
-    write(
-      ...["renamed", "moved", "linked", "deleted"].map((name) => `home/n/plans/${name}`),
-      "home/n/safe/x",
-    );
+    const names = ["renamed", "moved", "linked", "deleted", "similar"];
+    write(...names.map((name) => `home/n/plans/${name}`), "home/n/safe/x");
+    // A copy tells files apart by owner, size and time. The last has all three in common with the first.
+    for (const [i, name] of names.entries()) utimesSync(stored(`home/n/plans/${name}`), 0, 1_000 + (i % 4));
     linkSync(stored("home/n/plans/linked"), stored("home/n/link"));
     await chown(chief, "anna:staff", "home:/n", true);
     await chmod(chief, "755", "home:/n", true);
@@ -364,10 +365,10 @@ describe("an operator's commands for files", function () {
     for (const each of ["plans/renamed", "link", "safe"]) await chmod(chief, "700", `home:/n/${each}`, false);
     renameSync(stored("home/n/plans/renamed"), stored("home/n/plans/renamed-2026"));
     renameSync(stored("home/n/plans/moved"), stored("home/n/safe/moved"));
-    for (const each of ["linked", "deleted"]) rmSync(stored(`home/n/plans/${each}`));
+    for (const each of ["linked", "deleted", "similar"]) rmSync(stored(`home/n/plans/${each}`));
     await restoreFile(chief, "home:/n/plans", {});
     assert.match(said.at(-1) ?? "", /narrowed for group staff, others/);
-    for (const each of ["renamed", "moved", "linked"])
+    for (const each of ["renamed", "moved", "linked", "similar"])
       assert.equal(await shown(`home:/n/plans/${each}`), "2001:3000 700", each);
     assert.equal(await shown("home:/n/plans/deleted"), "2001:3000 755");
   });
