@@ -5,7 +5,7 @@ import { leanWorld } from "./worlds.js";
 
 const SEEDS = seedsOr(1, repeats(20, 500));
 /** A change of the product moves what a seed does: more are run while something is not reached. */
-const FURTHER_SEEDS = seedsOr(1, SEEDS.length + 80).slice(SEEDS.length);
+const FURTHER_SEEDS = seedsOr(1, SEEDS.length + 280).slice(SEEDS.length);
 
 describe("simulation of the lean world", () => {
   it(`passes ${SEEDS.length} seeds from ${SEEDS[0]} on, the first one the same way twice`, async () => {

@@ -106,8 +106,8 @@ export const leanWorld: World = {
   name: "lean",
   situations: LEAN_SITUATIONS,
   seedsForSituations: 60,
-  // The first seeds have no holders of a named lock.
-  situationSeeds: [1_008, 1_011, 1_014],
+  // The first seeds have no holders of a named lock, and one seed in thirty rejects a call for a full disk.
+  situationSeeds: [1_007, 1_008, 1_011, 1_014, 1_055, 1_092],
   run: runLean,
 };
 
