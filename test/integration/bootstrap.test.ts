@@ -25,7 +25,8 @@ describe("a cluster is founded once", function () {
     cluster = await TestCluster.create();
   });
   after(async () => {
-    for (const each of [cluster, ...others]) await each.destroy();
+    // A node of the others writes into the first cluster's directory.
+    for (const each of [...others, cluster]) await each.destroy();
   });
 
   it("the first host says whom it waits for; signals that mean nothing leave it alone, SIGHUP gives it a new log", async () => {
