@@ -4,9 +4,10 @@ import { fileURLToPath } from "node:url";
 import { Client, credentials } from "@grpc/grpc-js";
 import { parse, stringify } from "yaml";
 import { localConfig, localNodes } from "../src/cli/local-cluster.js";
-import { NODE_ENVIRONMENT, NODE_FLAGS } from "../src/node/process-settings.js";
+import type * as ProcessSettings from "../src/node/process-settings.js";
 import { v1 } from "../src/wire/index.js";
 import { services } from "../src/wire/services.js";
+import { moduleOf } from "../test/upgrade/release-program.js";
 import type { SmbPlace } from "./files/windows-client.js";
 import { freeBasePort } from "./ports.js";
 import { Child, waitFor } from "./processes.js";
@@ -54,6 +55,11 @@ export async function startHoldfast(
     writeFileSync(node.config, stringify({ ...config, shares: [...config.shares, ...others] }));
   }
   const profiling = profile === null ? [] : ["--cpu-prof", `--cpu-prof-dir=${profile}`];
+  // Each build runs with the flags that its own unit gives it.
+  const { NODE_ENVIRONMENT, NODE_FLAGS } = await moduleOf<typeof ProcessSettings>(
+    program,
+    "node/process-settings.js",
+  );
   const flags = [...NODE_FLAGS, ...profiling];
   const children = nodes.map(
     (node) =>
