@@ -393,6 +393,23 @@ describe("the cluster of a directory", () => {
     assert.throws(() => check({ config, isRunning: false }), /n5 is a member/);
   });
 
+  it("keeps the Raft ids of its hosts, and says which to write into a new directory", () => {
+    const installed = (raftId: number) => {
+      const host = { ...hostAt(2), raftId, join: true };
+      const config = checkConfig(configOf({ ...PLAN, hosts: [hostAt(1), host, hostAt(3)] }, host), ETC);
+      return [target(2, { config })];
+    };
+    const checkOf = (surveyed: Target[]) => checkHosts(directory, PLAN, surveyed, false, {});
+    assert.throws(() => checkOf(installed(5)), {
+      message: /other Raft ids than the nodes on n2/,
+      extras: {
+        next: "use the copy in which add-host has run. If that is lost, set raftId: 5 and join: true for n2, and lastRaftId: 5",
+      },
+    });
+    // After add-host --replace the plan is the newer one, and install says what to do with the old data.
+    checkOf(installed(2).map((each) => ({ ...each, host: { ...each.host, raftId: 5 } })));
+  });
+
   it("gets no other gRPC port while it runs", () => {
     const { config } = target(1, {}, {}, { ...PLAN, ports: { ...PLAN.ports, grpc: 7400 } });
     assert.throws(() => check({ config }), /n1 runs at 192.0.2.1:7400, and cluster.yaml says 192.0.2.1:7401/);

@@ -141,6 +141,8 @@ describe("holdfast deploy under systemd, through the loss of hosts", function ()
     await must(operator, "rm -r holdfast-cluster");
     const [init = "", dryRun = ""] = commandsOf(PAGE, "The directory is lost")[0].split("\n");
     await everything(operator, init);
+    await site.stops(dryRun, /set raftId: 5 for n2, raftId: 6 for n3, and lastRaftId: 6/);
+    site.editPlan({ "hosts.1.raftId": 5, "hosts.2.raftId": 6, lastRaftId: 6 });
     await site.stops(dryRun.replace("--dry-run", "--yes"), /cannot see whether a node may restart/);
     await must(operator, "cat >holdfast-cluster/cluster.yaml", plan);
     await deploy("--replace-ca");

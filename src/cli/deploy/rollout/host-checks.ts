@@ -59,4 +59,24 @@ export function checkHosts(
   const configured = surveyed.flatMap(({ facts }) => facts.config?.cluster.members ?? []);
   const newer = configured.filter(({ raftId }) => raftId > plan.lastRaftId);
   if (!isReached) requireListed(directory, plan, newer, options.ignoreMember ?? []);
+  requireRaftIds(directory, surveyed, Math.max(plan.lastRaftId, ...newer.map(({ raftId }) => raftId)));
+}
+
+/**
+ * Raft ids only grow, so the plan is behind a host that has a greater one: `init` numbers the hosts from 1. `install` would reject such
+ * a bundle too, but takes the host's data for what is outdated.
+ */
+function requireRaftIds(directory: Directory, surveyed: readonly Surveyed[], lastRaftId: number): void {
+  const renumbered = surveyed.flatMap(({ host, facts: { hasData, config } }) =>
+    hasData && config?.name === host.name && config.member.raftId !== host.raftId ? { host, config } : [],
+  );
+  if (!renumbered.some(({ host, config }) => config.member.raftId > host.raftId)) return;
+  const edits = renumbered.map(
+    ({ config: { name, member, cluster } }) =>
+      `raftId: ${member.raftId}${cluster.join ? " and join: true" : ""} for ${name}`,
+  );
+  throw unfit(
+    `${shown(directory.planFile)} has other Raft ids than the nodes on ${namesOf(renumbered.map(({ host }) => host))}: this is an old copy of the directory, or a new one`,
+    `use the copy in which add-host has run. If that is lost, set ${edits.join(", ")}, and lastRaftId: ${lastRaftId}`,
+  );
 }
