@@ -167,7 +167,9 @@ describe("a watchdog's report", () => {
         names.map((name) => stage.call("n1", acquire, { ...anna, name, endDigest, timeoutMs: 60_000 })),
       );
       await report();
-      assert.deepEqual([...stage.state.lockClaims()], []);
+      // The state of the node that has responded: the leader may apply the last entry later.
+      const { state } = stage.world.node("n2")?.replica ?? assert.fail("n2 is down");
+      assert.deepEqual([...state.lockClaims()], []);
       assert.equal(await codeOf(stage.call("n3", acquire, { ...anna, endDigest })), "PRECONDITION_FAILED");
       const nextRun = { ...anna, holder: "the next run", endDigest: endDigestOf(next) };
       await stage.call("n3", acquire, nextRun);
