@@ -26,7 +26,7 @@ import { respondToQuery } from "./state-queries.js";
 import { type Watch, WatchHub, type WatchSink } from "./watch-hub.js";
 import { type Condition, condition, ofNode } from "../wire/conditions.js";
 
-/** How often nodes that have registered, and departures, are looked at. */
+/** How often departures, and the nodes that a snapshot has brought, are looked at. */
 const LOOK_MS = 600;
 /** The same of promises while a node is about to be declared down, and how often a revocation is told to the leader again. */
 const LEASE_TICK_MS = 25;
@@ -126,9 +126,11 @@ export class Coordinator {
     this.endings = [
       replica.onEvents((events, revision) => this.hub.push(events, revision)),
       replica.onEvents((events, revision) => {
-        for (const { kind, nodeRecord } of events)
-          if (kind === EventKind.nodeUp)
-            replica.revocations.registered(nodeRecord?.name ?? "", nodeRecord?.incarnation ?? 0, revision);
+        for (const { kind, nodeRecord } of events) {
+          if (kind !== EventKind.nodeUp) continue;
+          replica.revocations.registered(nodeRecord?.name ?? "", nodeRecord?.incarnation ?? 0, revision);
+          this.promises.registered(nodeRecord?.name ?? "");
+        }
       }),
       replica.onResync((revision) => this.hub.resync(revision)),
       replica.onPeerFrame((from, frame) => {

@@ -77,6 +77,12 @@ export class LeasePromises {
     private readonly wasRevoked: (node: string, incarnation: number, leaseEpoch: number) => boolean,
   ) {}
 
+  /** The node's first lease begins now, so it also ends in time if no heartbeat is ever granted here. */
+  registered(name: string): void {
+    const record = this.state().node(name);
+    if (record?.status === v1.NodeStatus.NODE_UP) this.know(record);
+  }
+
   /** Answers a heartbeat: a promise from its receipt, or why not. */
   heartbeat(request: v1.IHeartbeatRequest, coordinators: number): v1.IHeartbeatResponse {
     const response: v1.IHeartbeatResponse = {

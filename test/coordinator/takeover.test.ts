@@ -130,6 +130,21 @@ describe("takeover", () => {
     assert.notEqual(house.state().session(Number(session.id))?.owner, name);
   });
 
+  it("declares a node down one lease after its registration if it never sends a heartbeat", async () => {
+    const house = await House.of(SEED);
+    const { world } = house.cluster;
+    // Each comes at another moment between two ticks of the coordinators.
+    for (const name of ["n1", "n2", "n3"]) {
+      const node = { name, incarnation: 1, grpcAddress: `${name}:1`, httpAddress: `${name}:2`, shares: [] };
+      assert.equal((await house.execute({ registerNode: { node } })).error, undefined);
+      const at = world.clock.monotonicMs();
+      await world.until("it is down", () => house.state().node(name)?.status === v1.NodeStatus.NODE_DOWN);
+      const tookMs = world.clock.monotonicMs() - at;
+      assert.ok(tookMs > LEASE_MS - 50 && tookMs <= LEASE_MS + 150, `took ${tookMs} ms`);
+      await world.pass(200);
+    }
+  });
+
   it("tells a revoked incarnation that its lease is lost, and lets the next one in", async () => {
     const house = await House.of(SEED);
     for (const name of ["n1", "n2"]) await house.fileNode(name);
