@@ -23,6 +23,23 @@ for key in ExecStartPost ExecReload ExecStopPost; do
 done
 grep -o 'daddr [0-9.]*' before | uniq`;
 
+/** Advertises each priority, and prints whether the kernel has sent that. The third byte of VRRP is the priority. */
+const ADVERTISE = `
+import os, socket, subprocess, time
+subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+subprocess.run(["nft", "--file", "-"], input=os.environ["RULES"], text=True, check=True)
+vrrp = socket.socket(socket.AF_INET, socket.SOCK_RAW, 112)
+def advertise(priority):
+    try:
+        vrrp.sendto(bytes([0x31, 74, priority, 0, 0, 10, 0, 0]), ("127.0.0.1", 0))
+        print(priority, "sent")
+    except PermissionError:
+        print(priority, "dropped")
+time.sleep(1.5)
+advertise(0)
+advertise(100)
+`;
+
 describe("the protection of clients against a host that wakes up", () => {
   const plan = labPlan({ hasVirtualIp: true, virtualIps: VIRTUAL_IPS.slice(0, 2) });
   const host = plan.hosts[0] ?? assert.fail("the plan has no host");
@@ -30,6 +47,15 @@ describe("the protection of clients against a host that wakes up", () => {
 
   it("names no program below /bin or /sbin, which are links: keepalived 2.3 would skip it", () => {
     assert.deepEqual(conf.match(/"\/s?bin\/\S+/g), null);
+  });
+
+  it("keeps it from resigning, which would make a third host take the virtual IP", function () {
+    if (missingPrograms({ nft: "nftables", python3: "python3" }) !== null) this.skip();
+    const { stdout, stderr } = spawnSync("unshare", ["--net", "python3", "-c", ADVERTISE], {
+      env: { ...process.env, RULES: String(vrrpRuleFiles(conf)[0]?.content) },
+      encoding: "utf8",
+    });
+    assert.equal(stdout, "0 dropped\n100 sent\n", stderr);
   });
 
   it("is set up by keepalived, and has the same rules after nftables.service has flushed them", function () {
