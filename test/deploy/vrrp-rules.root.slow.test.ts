@@ -23,7 +23,7 @@ for key in ExecStartPost ExecReload ExecStopPost; do
 done
 grep -o 'daddr [0-9.]*' before | uniq`;
 
-/** Advertises each priority, and prints whether the kernel has sent that. The third byte of VRRP is the priority. */
+/** Prints whether the kernel sends priorities 0 and 100 after a pause, and 0 later. The third byte of VRRP is the priority. */
 const ADVERTISE = `
 import os, socket, subprocess, time
 subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
@@ -32,12 +32,17 @@ vrrp = socket.socket(socket.AF_INET, socket.SOCK_RAW, 112)
 def advertise(priority):
     try:
         vrrp.sendto(bytes([0x31, 74, priority, 0, 0, 10, 0, 0]), ("127.0.0.1", 0))
-        print(priority, "sent")
+        return "sent"
     except PermissionError:
-        print(priority, "dropped")
+        return "dropped"
+# The pause itself: the rules take 900 ms without an advertisement for one.
 time.sleep(1.5)
-advertise(0)
-advertise(100)
+print("woken:", advertise(0), advertise(100))
+for _ in range(300):
+    if (outcome := advertise(0)) == "sent":
+        break
+    time.sleep(0.1)
+print("later:", outcome)
 `;
 
 describe("the protection of clients against a host that wakes up", () => {
@@ -49,13 +54,13 @@ describe("the protection of clients against a host that wakes up", () => {
     assert.deepEqual(conf.match(/"\/s?bin\/\S+/g), null);
   });
 
-  it("keeps it from resigning, which would make a third host take the virtual IP", function () {
+  it("keeps it from resigning at first, which would make a third host take the virtual IP", function () {
     if (missingPrograms({ nft: "nftables", python3: "python3" }) !== null) this.skip();
     const { stdout, stderr } = spawnSync("unshare", ["--net", "python3", "-c", ADVERTISE], {
       env: { ...process.env, RULES: String(vrrpRuleFiles(conf)[0]?.content) },
       encoding: "utf8",
     });
-    assert.equal(stdout, "0 dropped\n100 sent\n", stderr);
+    assert.equal(stdout, "woken: dropped sent\nlater: sent\n", stderr);
   });
 
   it("is set up by keepalived, and has the same rules after nftables.service has flushed them", function () {
