@@ -145,8 +145,11 @@ describe("the console", function () {
       await page.getByRole("link", { name: "Files", exact: true }).click();
       await page.getByRole("link", { name: /^demo/ }).click();
       await page.getByRole("button", { name: "Upload" }).waitFor();
-      const { sessions } = await askAny({ endpoints, timeoutMs: WITHIN_MS }, "ListSessions", {});
-      const owner = sessions?.find(({ clientName }) => clientName === "console")?.owner ?? "";
+      // The console opens its session to list the directory, and the button does not wait for that.
+      const owner = await until("the console's session is known", WITHIN_MS, async () => {
+        const { sessions } = await askAny({ endpoints, timeoutMs: WITHIN_MS }, "ListSessions", {});
+        return sessions.find(({ clientName }) => clientName === "console")?.owner;
+      });
       // It leads as well: both have to be taken over.
       if (owner !== (await cluster.leader()))
         assert.equal((await cluster.cli("leader", "move", "--to", owner)).code, 0);
