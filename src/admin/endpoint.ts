@@ -1,7 +1,7 @@
 import { type Client, type ClientReadableStream, connectivityState, type ServiceError } from "@grpc/grpc-js";
 import { clientSecurity } from "../client/grpc-network.js";
 import type { ClientTls } from "../client/index.js";
-import { type ChannelSecurity, openChannel, securityProblem } from "../wire/channels.js";
+import { type ChannelSecurity, openChannel, OTHER_CA, securityProblem } from "../wire/channels.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { fromServiceError } from "../wire/grpc-errors.js";
 import type { Decoded } from "../wire/decoded.js";
@@ -168,6 +168,7 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
     /Failed to connect/,
     "it accepts the connection but does not respond: if the cluster uses TLS, give --tls-ca, --tls-cert and --tls-key",
   ],
+  [/self.signed certificate|unable to verify|certificate signature failure/, OTHER_CA],
   [/Protocol error/, "the server there does not speak gRPC"],
   [/waiting for|Deadline exceeded/i, "no response in time"],
   [/No connection established. Last error: null/, "no connection"],

@@ -2,7 +2,7 @@ import { EventEmitter } from "node:events";
 import { connect, isIP, type OnReadOpts, type Socket } from "node:net";
 import { checkServerIdentity, connect as connectTls, type SecureContext } from "node:tls";
 import { parseAddress } from "../wire/address.js";
-import type { ChannelSecurity } from "../wire/channels.js";
+import { type ChannelSecurity, OTHER_CA } from "../wire/channels.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { toServiceError } from "../wire/grpc-errors.js";
 import { RESPONSE_BYTES_MAX } from "./messages.js";
@@ -38,6 +38,14 @@ export interface TcpTarget {
   /** Aborts the dial. */
   readonly signal: AbortSignal;
 }
+
+/** By OpenSSL's code. gRPC would fail in the same way, and could not say why. */
+const CERTIFICATE_PROBLEMS: Readonly<Record<string, string>> = {
+  CERT_HAS_EXPIRED: "the node's certificate, or that of its CA, has expired",
+  SELF_SIGNED_CERT_IN_CHAIN: OTHER_CA,
+  UNABLE_TO_VERIFY_LEAF_SIGNATURE: OTHER_CA,
+  CERT_SIGNATURE_FAILURE: OTHER_CA,
+};
 
 /** All streams read into it between messages, and copy what they keep before the next read. */
 const scratch = Buffer.allocUnsafeSlow(64 * 1024);
@@ -84,8 +92,8 @@ export function dialTcp<Out>(target: TcpTarget, method: TwoWayMethod<Out>): Prom
     signal.addEventListener("abort", giveUp);
     // What breaks a socket also closes it.
     socket.on("error", ({ code }: NodeJS.ErrnoException) => {
-      if (code === "CERT_HAS_EXPIRED")
-        fail(ErrorCode.NOT_READY, "the node's certificate, or that of its CA, has expired");
+      const why = CERTIFICATE_PROBLEMS[code ?? ""];
+      if (why !== undefined) fail(ErrorCode.NOT_READY, why);
     });
     socket.on("connect", () => (reached = true));
     socket.on(context === null ? "connect" : "secureConnect", () => socket.write(PREFACE));

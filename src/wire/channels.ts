@@ -61,6 +61,9 @@ const ALWAYS: ChannelOptions = {
   "grpc.dns_min_time_between_resolutions_ms": 1_000,
 };
 
+/** Why TLS rejects a node that is up, where the caller has the files of another cluster or of a replaced CA. */
+export const OTHER_CA = "the node's certificate is from another CA than the one given here";
+
 /** Sent in place of a server's name where there is none: TLS has no place for an IP address there. */
 const NAMELESS = "address.invalid";
 

@@ -255,6 +255,15 @@ describe("a cluster with TLS", function () {
     await assert.rejects(connect({ nodes: byName(cluster.endpoints).split(","), tls, deadlineMs: 2_000 }));
   });
 
+  it("says so if the nodes have another CA than the caller", async () => {
+    const directory = join(cluster.folder, "former");
+    mkdirSync(directory);
+    const former = flags(new TestAuthority(directory).issue("alice"));
+    const caller = ["--endpoints", byName(cluster.endpoints), "--timeout", "2s", ...former];
+    for (const command of [["nodes"], ["lock", "job", "--", "true"]])
+      assert.match((await run([...caller, ...command])).stderr, /certificate is from another CA/);
+  });
+
   it("says which flag is missing or cannot be read", async () => {
     const part = await run(["--tls-ca", alice.ca, "status"]);
     assert.equal(part.code, 2);
