@@ -17,7 +17,7 @@ import { checkHosts } from "../../src/cli/deploy/rollout/host-checks.js";
 import { roll, type Row } from "../../src/cli/deploy/rollout/roll.js";
 import { installBundle, writeFile } from "../../src/cli/deploy/rollout/scripts.js";
 import { localShell, sshShell, word } from "../../src/cli/deploy/rollout/shell.js";
-import type { Facts } from "../../src/cli/deploy/rollout/survey.js";
+import type { Facts, Member } from "../../src/cli/deploy/rollout/survey.js";
 import { type Target, type Visit, visitsOf } from "../../src/cli/deploy/rollout/visits.js";
 import { Authority } from "../../src/cli/certs/authority.js";
 import { checkConfig } from "../../src/node/config.js";
@@ -407,7 +407,49 @@ describe("the cluster of a directory", () => {
       },
     });
     // After add-host --replace the plan is the newer one, and install says what to do with the old data.
-    checkOf(installed(2).map((each) => ({ ...each, host: { ...each.host, raftId: 5 } })));
+    const replaced = (isRunning: boolean) =>
+      installed(2).map((each) => ({
+        ...each,
+        host: { ...each.host, raftId: 5 },
+        facts: { ...each.facts, isRunning },
+      }));
+    checkOf(replaced(false));
+    assert.throws(() => checkOf(replaced(true)), /runs n2 with raftId 2, and .* says n2 with raftId 5/);
+  });
+
+  it("keeps its name and those of its nodes, and never advises to move a running node's data away", () => {
+    const { config } = target(1, {}, {}, { ...PLAN, name: "former" });
+    const checkOf = (...surveyed: Target[]) =>
+      checkHosts(directory, PLAN, surveyed, true, { replaceCa: true });
+    for (const facts of [{}, { isRunning: false }, { ca: "theirs" }])
+      assert.throws(() => checkOf(target(1, { config, ...facts })), {
+        extras: { next: "set name: former there, or correct the address of n1" },
+      });
+    // A host that another cluster has given up is for install to explain.
+    checkOf(target(1, { config, isRunning: false, ca: "theirs" }));
+    const own = target(1, { config: target(1).config });
+    checkOf(own);
+    assert.throws(() => checkOf({ ...own, host: { ...own.host, name: "one" } }), /runs n1 with .* says one/);
+  });
+
+  it("gets another CA only on the hosts of its members, and says which to write into a new directory", () => {
+    const first = { ...PLAN, hosts: [1, 2, 3].map(hostAt), lastRaftId: 3 };
+    const { config } = target(1, {}, {}, { ...PLAN, hosts: [1, 2, 4].map(hostAt) });
+    const checkOf = (facts: Partial<Facts>, members: readonly Member[], ignoreMember: string[] = []) => {
+      const surveyed = [target(1, { ca: "theirs", ...facts }, {}, first)];
+      checkHosts(directory, first, surveyed, false, { replaceCa: true, ignoreMember }, members);
+    };
+    const hint = (edits: string) => ({
+      extras: {
+        next: `if this is the right cluster and its directory is lost, ${edits}, set lastRaftId: 4, and run holdfast init --refresh`,
+      },
+    });
+    const add = "add { name: n4, address: 192.0.2.4, raftId: 4, join: true }";
+    assert.throws(() => checkOf({}, config.cluster.members), hint(`remove n3, ${add}`));
+    assert.throws(() => checkOf({}, config.cluster.members, ["n4"]), hint("remove n3"));
+    // Without a majority, only the hosts' files tell.
+    assert.throws(() => checkOf({ config }, []), hint(add));
+    checkOf({}, target(1, {}, {}, first).config.cluster.members);
   });
 
   it("gets no other gRPC port while it runs", () => {

@@ -67,6 +67,12 @@ describe("holdfast init", () => {
   const configOf = (name: string) =>
     loadConfig({ file: at("cluster", name, "node.yaml"), env: {}, settings: [] });
 
+  it("names cluster.yaml for a setting that a node would reject", async () => {
+    await run();
+    edit("  options: { leasMs: 2000 }\n");
+    await assert.rejects(refresh(), { message: /cluster\.yaml: options: there is no field leasMs/ });
+  });
+
   it("lets no other user read a fence command, also in a directory that is open to them", async () => {
     mkdirSync(at("cluster"), { mode: 0o755 });
     await run({ storage: "other", fenceCommand: "power-off --password secret {node}" });

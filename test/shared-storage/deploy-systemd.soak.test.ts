@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { parse } from "yaml";
+import type { Plan } from "../../src/cli/deploy/plan.js";
 import { build } from "../../src/runtime/version.js";
 import { must } from "../lab/bare-hosts.js";
 import { step } from "../lab/deployment.js";
@@ -73,6 +75,22 @@ describe("holdfast deploy under systemd, through the loss of hosts", function ()
     await must(operator, "systemctl is-active job");
   });
 
+  it("says what goes on after Ctrl-C, and the next run finishes the change", async () => {
+    site.editPlan({ "settings.logLevel": "debug" });
+    const said = await must(
+      operator,
+      `: >said; holdfast deploy --yes >said 2>&1 &
+      timeout 120 sh -c "until grep -q '^n.: install' said; do sleep 0.1; done"
+      kill -INT $!; wait $! || echo "exit code $?"; cat said`,
+    );
+    assert.match(
+      said,
+      /^exit code 130\n[^]*deploy was interrupted\. A step that has begun on a host goes on/,
+    );
+    await deploy();
+    assert.match(await deploy(), /Nothing to change/);
+  });
+
   it("stops no voter beside a dead one, also with --force", async () => {
     await site.host(3).powerOff();
     const before = await site.fingerprint();
@@ -93,6 +111,34 @@ describe("holdfast deploy under systemd, through the loss of hosts", function ()
     assert.deepEqual(said.match(/^n\d(?=: install the bundle)/gm)?.indexOf("n4"), 0);
     assert.deepEqual(await voters(), ["n1", "n2", "n4"]);
     await must(operator, "systemctl is-active job; systemctl stop job");
+  });
+
+  it("names the replacement to a new directory, and then plans a new CA without a restart", async () => {
+    const before = await site.fingerprint();
+    const { hosts, settings } = parse(site.read("cluster.yaml")) as Plan;
+    await must(operator, "mv holdfast-cluster lost");
+    const [init = "", dryRun = ""] = commandsOf(PAGE, "The directory is lost")[0].split("\n");
+    await everything(operator, init);
+    const running = `${dryRun} --host n1 --host n2`;
+    await site.stops(running, /remove n3, add \{ name: n4, address: 10.77.0.4, raftId: 4, join: true \}/);
+    await site.stops(`${running} --ignore-member n4`, /remove n3, set lastRaftId: 4/);
+    site.editPlan({ hosts, settings, lastRaftId: 4 });
+    await site.stops(dryRun, /Next: run holdfast init --refresh/);
+    assert.match(await everything(operator, `holdfast init --refresh; ${dryRun}`), /Nothing was changed/);
+    await must(operator, "rm -r holdfast-cluster; mv lost holdfast-cluster");
+    assert.deepEqual(await site.fingerprint(), before);
+  });
+
+  it("names a wrong address or name in cluster.yaml", async () => {
+    const edited = (edit: string) =>
+      `rm -rf copy; cp -a holdfast-cluster copy; sed -i '${edit}' copy/cluster.yaml; holdfast deploy --dir copy --dry-run`;
+    await site.host(3).replaceDisk();
+    await site.stops(
+      edited("s/10.77.0.4/10.77.0.3/"),
+      /n4 runs at 10.77.0.4:7401, and cluster.yaml says 10.77.0.3/,
+    );
+    await site.stops(edited("s/^name: .*/name: prod/"), /Next: set name: holdfast there/);
+    await must(operator, "rm -r copy");
   });
 
   it("installs two new hosts beside a recovered one", async () => {

@@ -56,7 +56,7 @@ export function serviceAccount(name: string, uid: number): { account: Account; c
     if (Number(user[2]) === uid) return { account: { name, uid, gid: Number(user[3]) }, changes: [] };
     throw unfit(
       `user ${name} has uid ${user[2]} here, and the cluster uses ${uid}`,
-      "give it the same uid on all hosts, or name another with --user",
+      "correct uid in cluster.yaml, give the user that uid on all hosts, or name another with --user",
     );
   }
   const [holder] = entry("passwd", uid) ?? [];

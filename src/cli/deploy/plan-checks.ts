@@ -5,6 +5,8 @@ import { AccountCheck } from "../../node/principals.js";
 import { exportWarnings } from "../../node/shares/nfs-exports.js";
 import { withoutOverlaps } from "../../node/shares/overlap.js";
 import { isWithin } from "../../runtime/is-within.js";
+import { HoldfastError } from "../../wire/errors.js";
+import { shown } from "../local-directory.js";
 import { usageError } from "../usage-error.js";
 import { ETC } from "./bundle.js";
 import type { ClusterDirectory } from "./cluster-directory.js";
@@ -18,7 +20,12 @@ export async function checkedConfigs(
 ): Promise<NodeConfig[]> {
   const configs = await withFlags(flags, () =>
     Promise.all(plan.hosts.map((host) => directory.check(plan, host))),
-  );
+  ).catch((error: unknown) => {
+    if (!(error instanceof HoldfastError) || !directory.exists) throw error;
+    // The operator edits the plan, and never a node's configuration.
+    const message = error.message.replace(/^configuration:/, () => `${shown(directory.planFile)}:`);
+    throw new HoldfastError(error.code, message, error.extras);
+  });
   const outside = configs[0]?.shares.find(({ path }) => !isWithin(plan.mount, path));
   if (outside !== undefined)
     throw usageError(

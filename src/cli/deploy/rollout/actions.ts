@@ -48,7 +48,7 @@ export class Actions {
   /** What `install` would do. It changes nothing on the host. */
   async preview(target: Target): Promise<InstallPreview> {
     const script = this.#install(target, "--dry-run", "--output=json");
-    const { stdout } = await succeed(this.shellOf(target.host.name), "install the bundle", script);
+    const { stdout } = await succeed(this.shellOf(target.host.name), "check the bundle", script);
     return JSON.parse(stdout) as InstallPreview;
   }
 

@@ -23,11 +23,18 @@ import { LOOK_MS, statusOf } from "../upgrade.js";
 import { type Action, Actions, sayFor, type StepOptions } from "./actions.js";
 import { CephAdmin } from "./ceph-admin.js";
 import { Exclusion } from "./exclusion.js";
-import { checkHosts, hasOtherCa, type HostCheckOptions, namesOf, type Surveyed } from "./host-checks.js";
+import {
+  checkHosts,
+  hasMoved,
+  hasOtherCa,
+  type HostCheckOptions,
+  namesOf,
+  type Surveyed,
+} from "./host-checks.js";
 import { excusing, roll } from "./roll.js";
 import { JOURNAL_OF_TROUBLE } from "./scripts.js";
 import { type HostShell, localShell, ScriptFailure, sshShell } from "./shell.js";
-import { survey } from "./survey.js";
+import { membersAt, survey } from "./survey.js";
 import { preparation, stopsNode, type Target, type Visit, visitsOf } from "./visits.js";
 
 /** Options of `holdfast deploy`. */
@@ -102,7 +109,9 @@ async function deployCluster(
   }
   const rows = await statusOf(context);
   const { uid, members } = await identify(context, directory, plan, rows, options);
-  checkHosts(directory, plan, surveyed, uid !== "", options);
+  const foreign = surveyed.find(({ facts }) => facts.isRunning && hasOtherCa(facts, directory));
+  const listed = foreign && options.replaceCa ? await membersAt(shellOf(foreign.host.name)) : [];
+  checkHosts(directory, plan, surveyed, uid !== "", options, listed);
   const isNew = options.newCluster && uid === "" && !surveyed.some(({ facts }) => facts.hasData);
   // A host that has joined the former cluster would wait to be added to the new one, and the others for it.
   if (isNew && plan.hosts.some(({ join }) => join)) {
@@ -147,7 +156,9 @@ async function deployCluster(
   if (targets.some((target) => target.hasOtherCa && target.facts.isRunning) && visits.some(stopsNode))
     throw unfit(
       "under another CA, deploy cannot see whether a node may restart",
-      "use the hosts' own build, and edit cluster.yaml until the plan restarts no node",
+      hosts.every((host) => directory.hasCertificate(host))
+        ? "use the hosts' own build, and edit cluster.yaml until the plan restarts no node"
+        : "run holdfast init --refresh, so that each host has a bundle to compare, and then deploy again",
     );
   const edited = targets.filter(({ preview }) => preview?.needsOverwrite && !options.overwrite);
   if (options.dryRun) {
@@ -162,6 +173,11 @@ async function deployCluster(
   await consent("Make these changes?", options.yes ?? false);
 
   const exclusion = new Exclusion();
+  const interrupted = () => {
+    context.say("deploy was interrupted. A step that has begun on a host goes on. Next: run it again");
+    process.kill(process.pid, "SIGINT");
+  };
+  process.once("SIGINT", interrupted);
   try {
     await lockHosts(run, exclusion, surveyed, rows);
     if (uid !== "" || isNew) directory.remember(uid);
@@ -170,6 +186,7 @@ async function deployCluster(
     // With the operator's certificate that was renewed just now.
     await apply({ ...run, context: directory.connect(given, plan) }, planned, exclusion, uid !== "");
   } finally {
+    process.off("SIGINT", interrupted);
     exclusion.release();
   }
   const next =
@@ -293,10 +310,12 @@ function targetOf(
     );
   const responds = row?.error === null;
   if (responds && !facts.isRunning)
-    throw unfit(
-      `${host.name} runs, but not as the service that install makes`,
-      "name the other hosts with --host",
-    );
+    throw row.address === config.member.grpc
+      ? unfit(
+          `${host.name} runs, but not as the service that install makes`,
+          "name the other hosts with --host",
+        )
+      : hasMoved({ host, config }, row.address);
   const keepalivedConf = directory.bundleContent(plan, host).get(KEEPALIVED_CONF);
   return {
     host,

@@ -1,11 +1,12 @@
 /** What the survey may find that stops `deploy` before it changes any host. It only computes. */
 import type { NodeConfig } from "../../../node/config.js";
+import { parseAddress } from "../../../wire/address.js";
 import { shown } from "../../local-directory.js";
 import type { ClusterDirectory } from "../cluster-directory.js";
 import { requireListed, short, WHICH_CLUSTER } from "../identity.js";
 import type { Plan, PlannedHost } from "../plan.js";
 import { unfit } from "../this-host.js";
-import type { Facts } from "./survey.js";
+import type { Facts, Member } from "./survey.js";
 
 export interface Surveyed {
   readonly host: PlannedHost;
@@ -27,13 +28,20 @@ export const namesOf = (hosts: readonly PlannedHost[]): string => hosts.map(({ n
 export const hasOtherCa = ({ ca }: Facts, directory: Pick<Directory, "ca">): boolean =>
   ca !== "" && ca !== directory.ca;
 
-/** `isReached`: a node has responded with the cluster's uid. */
+export const hasMoved = ({ host, config }: Pick<Surveyed, "host" | "config">, present: string): Error =>
+  unfit(
+    `${host.name} runs at ${present}, and cluster.yaml says ${config.member.grpc}: deploy moves no running member`,
+    "take that change back, or see docs/operating/operations.md#hosts-have-moved",
+  );
+
+/** `isReached`: a node has responded with the cluster's uid. `members`: what a host with another CA has listed, if any. */
 export function checkHosts(
   directory: Directory,
   plan: Plan,
   surveyed: readonly Surveyed[],
   isReached: boolean,
   options: HostCheckOptions,
+  members: readonly Member[] = [],
 ): void {
   const foreign = surveyed.filter(({ facts }) => hasOtherCa(facts, directory)).map(({ host }) => host);
   if (foreign.length > 0 && !options.replaceCa)
@@ -43,11 +51,7 @@ export function checkHosts(
     );
   for (const { host, config, facts } of surveyed) {
     const present = facts.config?.member.grpc ?? config.member.grpc;
-    if (facts.isRunning && present !== config.member.grpc)
-      throw unfit(
-        `${host.name} runs at ${present}, and cluster.yaml says ${config.member.grpc}: deploy moves no running member`,
-        "take that change back, or see docs/operating/operations.md#hosts-have-moved",
-      );
+    if (facts.isRunning && present !== config.member.grpc) throw hasMoved({ host, config }, present);
   }
   const hasData = isReached || surveyed.some(({ facts }) => facts.hasData);
   if (!hasData && directory.clusterUid !== "" && !options.newCluster)
@@ -58,8 +62,61 @@ export function checkHosts(
   // Without the cluster's own list, the hosts' files show a member that is newer than the plan.
   const configured = surveyed.flatMap(({ facts }) => facts.config?.cluster.members ?? []);
   const newer = configured.filter(({ raftId }) => raftId > plan.lastRaftId);
-  if (!isReached) requireListed(directory, plan, newer, options.ignoreMember ?? []);
-  requireRaftIds(directory, surveyed, Math.max(plan.lastRaftId, ...newer.map(({ raftId }) => raftId)));
+  const lastRaftId = Math.max(plan.lastRaftId, ...[...newer, ...members].map(({ raftId }) => raftId));
+  const ignored = options.ignoreMember ?? [];
+  if (foreign.length > 0) requireSameHosts(directory, plan, { members, newer, ignored, lastRaftId });
+  else if (!isReached) requireListed(directory, plan, newer, ignored);
+  requireRaftIds(directory, surveyed, lastRaftId);
+  for (const each of surveyed) requireSameNode(directory, each);
+}
+
+interface Membership {
+  readonly members: readonly Member[];
+  /** By the hosts' files. They count only where the cluster has listed no `members`. */
+  readonly newer: readonly Member[];
+  readonly ignored: readonly string[];
+  readonly lastRaftId: number;
+}
+
+/** A member that the plan lacks would keep the old CA, and so lose its peers. A removed one would be started again. */
+function requireSameHosts(
+  directory: Directory,
+  { hosts }: Plan,
+  { members, newer, ignored, lastRaftId }: Membership,
+): void {
+  const isListed = members.length > 0;
+  const removed = hosts.filter(({ name }) => isListed && !members.some((member) => member.name === name));
+  const known = [...hosts.map(({ name }) => name), ...ignored];
+  const lacking = (isListed ? members : newer).filter(({ name }) => !known.includes(name));
+  const edits = new Set([
+    ...removed.map(({ name }) => `remove ${name}`),
+    ...lacking.map(
+      ({ name, grpc, raftId }) =>
+        `add { name: ${name}, address: ${parseAddress(grpc)?.host}, raftId: ${raftId}, join: true }`,
+    ),
+  ]);
+  if (edits.size === 0) return;
+  throw unfit(
+    `the hosts in ${shown(directory.planFile)} are not the cluster's members`,
+    `if this is the right cluster and its directory is lost, ${[...edits].join(", ")}, set lastRaftId: ${lastRaftId}, and run holdfast init --refresh`,
+  );
+}
+
+/** `install` rejects such a bundle too, but advises to move the node's data away. Here the plan is more likely at fault. */
+function requireSameNode(directory: Directory, { host, config, facts }: Surveyed): void {
+  const present = facts.config;
+  if (present === null || !facts.hasData) return;
+  const isRenamed = present.cluster.id !== config.cluster.id;
+  if (isRenamed && (facts.isRunning || !hasOtherCa(facts, directory)))
+    throw unfit(
+      `${host.name} belongs to the cluster ${present.cluster.id}, and ${shown(directory.planFile)} says ${config.cluster.id}: a cluster keeps its name`,
+      `set name: ${present.cluster.id} there, or correct the address of ${host.name}`,
+    );
+  if (facts.isRunning && (present.name !== host.name || present.member.raftId !== host.raftId))
+    throw unfit(
+      `${host.address} runs ${present.name} with raftId ${present.member.raftId}, and ${shown(directory.planFile)} says ${host.name} with raftId ${host.raftId}`,
+      "correct that file. If add-host has replaced this node, stop it: systemctl disable --now holdfast",
+    );
 }
 
 /**

@@ -1,6 +1,7 @@
 /** What `deploy` finds on a host, before it changes anything. */
 import { parse } from "yaml";
 import { checkConfig, type NodeConfig } from "../../../node/config.js";
+import { HOST_CONTEXT } from "../../context-file.js";
 import { ETC, FENCE_KEYRING, TLS, UNITS } from "../bundle.js";
 import { CONFIG, KEEPALIVED, unitFile } from "../installed-files.js";
 import type { Plan, PlannedHost } from "../plan.js";
@@ -105,6 +106,16 @@ export async function survey(shell: Shell, plan: Plan, host: PlannedHost, data: 
     hasCephKey: found.has("cephKey"),
     hasFenceKey: found.has("fenceKey"),
   };
+}
+
+export type Member = Pick<NodeConfig["member"], "name" | "raftId" | "grpc">;
+
+/** The cluster's own list, read with the host's certificate. Empty if no majority responds. */
+export async function membersAt(shell: Shell): Promise<Member[]> {
+  const { ok, stdout } = await shell.run(`HOLDFAST_CONTEXT=${HOST_CONTEXT} holdfast members --output=json`);
+  if (!ok) return [];
+  const { items } = JSON.parse(stdout) as { items: { member: string; raftId: number; address: string }[] };
+  return items.map(({ member, raftId, address }) => ({ name: member, raftId, grpc: address }));
 }
 
 /** Whether a table of `findmnt` has a mount at the path, or a network file system above it. */
