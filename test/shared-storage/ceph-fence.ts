@@ -107,7 +107,10 @@ export function cephFenceCases(lab: () => Lab): void {
       writeFileSync(conf, before);
 
       await ceph("osd", "blocklist", "add", identity.split("/").slice(3).join("/"));
-      await until("the reason holds: it writes again", WITHIN_MS, async () => (await write()).code === 0);
+      await until("the reason holds: it writes again", WITHIN_MS, async () => {
+        const { code, stderr } = await write();
+        return code === 0 || assert.fail(stderr);
+      });
     });
 
     it("needs nothing of another file system that has no MDS", async () => {
