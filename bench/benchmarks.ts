@@ -31,6 +31,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   { sections: ["operations"], command: "main.js --levels 1,64 --seconds 1.5 --warm 4 --no-unary" },
   { sections: ["lock-rates", "lock-callers"], command: "locks/main.js" },
   { sections: ["capacity"], command: "capacity.js" },
+  { sections: ["million"], command: "scale/main.js", settings: { ONLY: "live", REALTIME: "1" } },
   { sections: ["keys"], command: "keys.js" },
   { sections: ["route-pauses", "route-rates"], command: "routing/main.js" },
 ];

@@ -2,6 +2,7 @@ import { join } from "node:path";
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { localConfig, localNodes, type LocalNode } from "../../src/cli/local-cluster.js";
+import { figure, publish, table } from "../markdown.js";
 import { freeBasePort } from "../ports.js";
 import { waitFor } from "../processes.js";
 import { holdsSince, longestOf, printHolds } from "./holds.js";
@@ -41,17 +42,28 @@ export async function liveScale(
   const newcomer = new ScaleNode(joiner, joining, flags);
   await prepareDirectories(nodes, options);
   try {
-    await startAll(cluster, options, note);
-    await takeover(cluster, options.sessions, note);
-    await restart(cluster[0] as ScaleNode, note);
-    await snapshot(cluster, newcomer, note);
+    const handleBytes = await startAll(cluster, options, note);
+    const { takeoverMs, othersMs } = await takeover(cluster, options.sessions, note);
+    const restartMs = await restart(cluster[0] as ScaleNode, note);
+    const snapshotMs = await snapshot(cluster, newcomer, note);
+    const head = [`${figure(options.sessions * options.handlesPerSession)} handles, one run`, "measured"];
+    publish("million", [
+      table(head, [
+        ["resident memory of a node, for each handle", figure(handleBytes, "bytes")],
+        ["from the kill until the last session has a new owner", figure(takeoverMs / 1_000, "s")],
+        ["the longest wait of another client meanwhile", figure(othersMs, "ms")],
+        ["a node's restart, until it is ready", figure(restartMs / 1_000, "s")],
+        ["a snapshot to an empty member, until it is applied", figure(snapshotMs / 1_000, "s")],
+      ]),
+    ]);
   } finally {
     const running = [...cluster, newcomer].filter((node) => node.isRunning);
     await Promise.all(running.map((node) => node.stop()));
   }
 }
 
-async function startAll(cluster: readonly ScaleNode[], options: ScaleOptions, note: Note): Promise<void> {
+/** Returns the bytes of resident memory for each handle. */
+async function startAll(cluster: readonly ScaleNode[], options: ScaleOptions, note: Note): Promise<number> {
   const handles = options.sessions * options.handlesPerSession;
   for (const node of cluster) node.start();
   const times = await Promise.all(cluster.map((node) => node.untilReady(READY_LIMIT_MS)));
@@ -61,7 +73,9 @@ async function startAll(cluster: readonly ScaleNode[], options: ScaleOptions, no
   if (owned !== options.sessions) throw new Error(`n1 owns ${owned} sessions, not ${options.sessions}`);
   const found = await owner.metric("handles");
   if (found !== handles) throw new Error(`the state holds ${found} handles, not ${handles}`);
-  note("resident memory of a node, by handle", (await owner.metric("process_resident_bytes")) / handles, "B");
+  const handleBytes = (await owner.metric("process_resident_bytes")) / handles;
+  note("resident memory of a node, by handle", handleBytes, "B");
+  return handleBytes;
 }
 
 async function moveLeaderAway(cluster: readonly ScaleNode[]): Promise<void> {
@@ -73,7 +87,7 @@ async function moveLeaderAway(cluster: readonly ScaleNode[]): Promise<void> {
 }
 
 /** Kills the owner of everything, which does not lead, while others work through the survivors. */
-async function takeover(cluster: readonly ScaleNode[], sessions: number, note: Note): Promise<void> {
+async function takeover(cluster: readonly ScaleNode[], sessions: number, note: Note) {
   await moveLeaderAway(cluster);
   const [owner, ...survivors] = cluster as [ScaleNode, ScaleNode, ScaleNode];
   const there = survivors.map((each) => each.node.grpc);
@@ -100,7 +114,8 @@ async function takeover(cluster: readonly ScaleNode[], sessions: number, note: N
     const owned = await Promise.all(survivors.map((node) => node.metric("sessions_owned")));
     return owned.reduce((sum, each) => sum + each, 0) >= sessions ? true : null;
   });
-  note("kill -9 of the owner until all is re-owned", performance.now() - began, "ms");
+  const takeoverMs = performance.now() - began;
+  note("kill -9 of the owner until all is re-owned", takeoverMs, "ms");
   // What follows from the takeover (state to disk, events, sessions taken up) belongs to it.
   await sleep(QUIET_MS);
   const each = probes.map((probe) => ({ name: probe.name, ...probe.take() }));
@@ -117,6 +132,7 @@ async function takeover(cluster: readonly ScaleNode[], sessions: number, note: N
     for (const line of told) console.log(`  ${line}`);
   }
   await Promise.all(probes.map((probe) => probe.stop()));
+  return { takeoverMs, othersMs: Math.max(death, ...each.map(({ longestMs }) => longestMs)) };
 }
 
 /** A node that a coordinator has revoked before loses its lease with the next coordinator, and its sessions stand. */
@@ -125,9 +141,11 @@ function printRevocations(node: LocalNode): void {
   for (const line of lines) if (line.includes("revoked")) console.log(`  ${line}`);
 }
 
-async function restart(owner: ScaleNode, note: Note): Promise<void> {
+async function restart(owner: ScaleNode, note: Note): Promise<number> {
   owner.start();
-  note("restart of a node until ready", await owner.untilReady(READY_LIMIT_MS), "ms", 15_000);
+  const readyMs = await owner.untilReady(READY_LIMIT_MS);
+  note("restart of a node until ready", readyMs, "ms", 15_000);
+  return readyMs;
 }
 
 /** An empty member joins: how long until it has the state, and what the leader's loop was held for meanwhile. */
@@ -135,7 +153,7 @@ export async function snapshot(
   cluster: readonly ScaleNode[],
   newcomer: ScaleNode,
   note: Note,
-): Promise<void> {
+): Promise<number> {
   const endpoints = cluster.map((each) => each.node.grpc);
   const leader = await leaderOf(cluster);
   // The gauge looks back at most twenty seconds.
@@ -152,7 +170,8 @@ export async function snapshot(
     longestMs = Math.max(longestMs, await leader.longestDelayMs());
     return (await newcomer.metric("raft_applied_index")) >= target;
   });
-  note("snapshot to an empty node until applied", performance.now() - began, "ms", 60_000);
+  const appliedMs = performance.now() - began;
+  note("snapshot to an empty node until applied", appliedMs, "ms", 60_000);
   await sleep(1_000);
   longestMs = Math.max(longestMs, await leader.longestDelayMs());
   note("leader's longest loop delay meanwhile", longestMs, "ms", 50);
@@ -160,6 +179,7 @@ export async function snapshot(
   note("leader's longest hold meanwhile, its own on a core", longestOf(holds, "ranMs"), "ms", 50);
   note("leader's longest wait for a core meanwhile", longestOf(holds, "waitedMs"), "ms");
   printHolds(holds, 5);
+  return appliedMs;
 }
 
 async function leaderOf(cluster: readonly ScaleNode[]): Promise<ScaleNode> {
