@@ -234,10 +234,11 @@ describe("the raw TCP transport", () => {
         { security: noSecurity },
         { security: clientSecurity({ ca: pem(own).ca }) },
         { security: clientSecurity(pem({ ...foreign, ca: own.ca })) },
-        { security: clientSecurity(pem({ ...own, ca: foreign.ca })) },
         { security: clientSecurity(pem(own)), address: `other.invalid:${port}` },
       ])
         assert.equal(await dialTcp(at(port, wrong), Talk), null);
+      const security = clientSecurity(pem({ ...own, ca: foreign.ca }));
+      await assert.rejects(dialTcp(at(port, { security }), Talk), /certificate is from another CA/);
     });
 
     for (const secure of [false, true])
