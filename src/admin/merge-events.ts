@@ -92,16 +92,24 @@ export function merge(lists: readonly (readonly EventRow[])[]): EventRow[] {
 /** Nodes that report the same within this time have seen one change. It spans two of their comparisons of the cluster. */
 const SAME_CHANGE_MS = 15_000;
 
-/** A condition that several nodes report, of the cluster or in the same words, begins and ends once, with all nodes that saw it. */
+/**
+ * A condition that several nodes report, of the cluster or in the same words, begins and ends once, with all nodes that saw it.
+ * No report moves ahead of the same node's earlier one, or a condition that has ended there would seem to go on.
+ */
 function withConditionsOnce(rows: readonly EventRow[]): EventRow[] {
   const kept: EventRow[] = [];
   const latest = new Map<string, number>();
+  const latestOfNode = new Map<string, number>();
   for (const row of rows) {
     const key = JSON.stringify([row.kind, row.code, row.subject, row.subject === CLUSTER || row.text]);
+    const keyOfNode = JSON.stringify([row.node, row.code, row.subject]);
     const at = latest.get(key) ?? -1;
     const first = kept[at];
     const apartMs = Math.abs(Date.parse(row.time ?? "") - Date.parse(first?.time ?? ""));
-    if (first !== undefined && apartMs <= SAME_CHANGE_MS && !first.seenBy.includes(row.node)) {
+    const joins =
+      first !== undefined && apartMs <= SAME_CHANGE_MS && at > (latestOfNode.get(keyOfNode) ?? -1);
+    latestOfNode.set(keyOfNode, joins ? at : kept.length);
+    if (joins) {
       kept[at] = united(first, row);
       continue;
     }

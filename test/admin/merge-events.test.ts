@@ -61,6 +61,43 @@ describe("events of several nodes as one list", () => {
     assert.equal(rows[0]?.clusterTimeMs, 70);
   });
 
+  describe("with a condition that two nodes report", () => {
+    /** n1 is a follower whose cluster time stands still, so all its reports come before those of n2. */
+    const reports = (node: string, text: string, ...seconds: number[]) =>
+      seconds.map((second, i) => ({
+        ...seen(node, 3, i % 2 === 0 ? "warning" : "warning-over", {
+          text: i % 2 === 0 ? text : "resolved",
+          wallMs: second * 1_000,
+          clusterTimeMs: node === "n1" ? 30 : 30 + second * 1_000,
+        }),
+        code: "SHARE_ROOT_OPEN",
+        subject: "share/home",
+      }));
+
+    it("begins and ends it once", () => {
+      const rows = merge([reports("n1", "open", 1, 4), reports("n2", "open", 2, 5)]);
+      assert.deepEqual(shown(rows), ["3 warning n1,n2", "3 warning-over n1,n2"]);
+    });
+
+    for (const [how, ofSecond] of [
+      ["in other words", reports("n2", "open, with other advice", 2, 5)],
+      ["much later", reports("n2", "open", 17, 18)],
+    ] as const)
+      it(`ends it after its beginning at a node that reports it ${how}`, () => {
+        assert.deepEqual(shown(merge([reports("n1", "open", 1, 4), ofSecond])), [
+          "3 warning n1",
+          "3 warning-over n1",
+          "3 warning n2",
+          "3 warning-over n2",
+        ]);
+      });
+
+    it("shows that it has returned at one node", () => {
+      const rows = merge([reports("n1", "open", 1, 4), reports("n2", "open", 2, 5, 8)]);
+      assert.deepEqual(shown(rows), ["3 warning n1,n2", "3 warning-over n1,n2", "3 warning n2"]);
+    });
+  });
+
   it("prefers a failover that was seen to the record of it, and keeps what only the record tells", () => {
     const told = (text: string, ordinal = 0) => event(4, "failover", { text, ordinal });
     const record = { ...told("failover 1: failover from n1 to n2 (from the record)"), subject: "record" };
