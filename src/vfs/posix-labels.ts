@@ -141,8 +141,12 @@ export async function keepRootMode(
   const stored = await system?.get(root, LABELS, BYTES);
   const labels = decodeLabels(stored);
   if (labels.mode !== undefined) return;
-  // A first label that a client sets meanwhile wins.
-  await system?.set(root, LABELS, encodeLabels({ ...labels, mode }), stored === null);
+  // A first label that a client or another node sets meanwhile wins.
+  await system
+    ?.set(root, LABELS, encodeLabels({ ...labels, mode }), stored === null)
+    .catch((error: unknown) => {
+      if (errnoOf(error) !== "EEXIST") throw error;
+    });
 }
 
 /** False: the storage has no extended attributes. */

@@ -6,6 +6,7 @@ import { ShareOwnership, type ShareRegister } from "../../../src/vfs/shares/shar
 import type { Mount } from "../../../src/vfs/shares/mounts.js";
 import { MountGroups } from "../../../src/vfs/shares/mount-group.js";
 import { ShareMonitor } from "../../../src/vfs/shares/monitor.js";
+import { checkRoot } from "../../../src/vfs/shares/open-root.js";
 import { PosixVfs } from "../../../src/vfs/posix-vfs.js";
 import { ThreadBudget } from "../../../src/vfs/thread-budget.js";
 import { realClock, realRandom, realScheduler } from "../../../src/runtime/index.js";
@@ -103,6 +104,12 @@ describe("the monitor of a share", () => {
     assert.deepEqual([monitor.unserved, doubts(monitor), warnings(plain)], ["", [], []]);
     await chmod(path, 0o700);
     await until("it warns no more", 20_000, () => warnings(monitor).length === 0);
+  });
+
+  it("gives the same advice at nodes that label an open root at the same time", async () => {
+    await mkdir(path);
+    const found = await Promise.all([1, 2, 3].map(() => checkRoot("demo", path, "modes", 0o755)));
+    for (const each of found) assert.match(each?.next ?? "", /^as the directory's owner, chmod 700 [^,]*$/);
   });
 
   it("does not take the bare mount point for the share, and goes on once it is mounted again", async () => {
