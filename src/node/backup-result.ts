@@ -8,7 +8,7 @@ const HOUR_MS = 3_600_000;
 /** The timer runs each hour. */
 const OVERDUE_MS = 3 * HOUR_MS;
 
-/** What the backup timer on this host has last done. A host on which it has never run has no condition. */
+/** What the backup timer on this host has last done. A host without the timer has no result, and no condition. */
 export class BackupResult implements ReportsConditions {
   private known: Condition[] = [];
   private isReading = false;
@@ -38,7 +38,7 @@ async function conditionsOf(file: string): Promise<Condition[]> {
   if (ageMs > OVERDUE_MS)
     return [condition("BACKUP_OVERDUE", `the backup has not run for ${Math.floor(ageMs / HOUR_MS)} hours`)];
   const result = (await readFile(file, "utf8")).trim();
-  // The file is empty while it is being written.
+  // The file is empty before the first run, and while it is being written.
   if (result === "success" || result === "") return [];
   return [condition("BACKUP_FAILED", `the last backup has failed (${result.slice(0, 40)})`)];
 }

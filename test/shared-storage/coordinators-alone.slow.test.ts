@@ -48,6 +48,12 @@ describe("a cluster of coordinators alone under systemd, by the manual's command
   });
   after(() => keys?.close());
 
+  const shows = (expected: string) =>
+    until(`status shows "${expected}"`, WITHIN_MS, async () => {
+      const status = await must(operator, "holdfast status -o json || true");
+      return [...new Set(status.match(/BACKUP_\w+/g))].join() === expected;
+    });
+
   it("is installed on hosts without storage, and is healthy", async () => {
     const commands = step("Coordinators alone");
     assert.ok(`${step("1.")}\n${commands}`.split("\n").length <= 4, "more than four commands");
@@ -64,6 +70,18 @@ describe("a cluster of coordinators alone under systemd, by the manual's command
     assert.deepEqual([first?.command, second?.command], [init, deploy]);
     assert.equal((await must(operator, lock.command)).trim(), lock.output.join("\n"));
     assert.match(await must(operator, "holdfast upgrade"), /^All 3 nodes run /);
+  });
+
+  it("warns of a host whose backup has never run", async () => {
+    const [, n2] = hosts;
+    await must(
+      n2,
+      `systemctl stop holdfast-backup.timer holdfast-backup
+      touch --no-create --date='4 hours ago' /var/lib/holdfast/backup-result`,
+    );
+    await shows("BACKUP_OVERDUE");
+    await must(n2, "systemctl start holdfast-backup holdfast-backup.timer");
+    await shows("");
   });
 
   it("keeps leaders in three languages over TLS, through a silent host and five changes of the lease, which cause no failover", async function () {
@@ -225,11 +243,6 @@ describe("a cluster of coordinators alone under systemd, by the manual's command
       holdfast snapshot restore ${newest.trim()} --config /etc/holdfast/restored.yaml --yes`,
     );
     assert.match(restored, /^n1 has cluster holdfast as of .* 1 key$/m);
-    const shows = (expected: string) =>
-      until(`status shows "${expected}"`, WITHIN_MS, async () => {
-        const status = await must(operator, "holdfast status -o json || true");
-        return [...new Set(status.match(/BACKUP_\w+/g))].join() === expected;
-      });
     await must(
       n1,
       "echo HOLDFAST_TLS_KEY=/lost >/etc/holdfast/backup.env; systemctl start --no-block holdfast-backup",

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { BACKUP_RESULT } from "../../node/backup-result.js";
 import type { NodeConfig } from "../../node/config.js";
 import { BACKUP_UNITS, DATA } from "./bundle.js";
-import { type Account, type Change, service } from "./changes.js";
+import { type Account, type Change, put, service } from "./changes.js";
 import { PROGRAM } from "./install-checks.js";
 import { type InstalledFile, unitFile } from "./installed-files.js";
 import { type Site, SNAPSHOTS_KEPT } from "./plan.js";
@@ -33,10 +33,19 @@ export function backupFiles(config: NodeConfig, site: Site, account: Account): I
   ].map((file) => ({ ...file, mode: 0o644, isShown: true }));
 }
 
-export function backupTimer(config: NodeConfig, site: Site, writes: (path: string) => boolean): Change[] {
-  if (site.snapshotsKept !== 0) return service(TIMER, writes(unitFile(TIMER)));
-  // The node would report the backup as overdue.
+export function backupTimer(
+  config: NodeConfig,
+  site: Site,
+  account: Account,
+  writes: (path: string) => boolean,
+): Change[] {
   const result = join(config.data, BACKUP_RESULT);
+  if (site.snapshotsKept !== 0) {
+    // A service that systemd cannot start writes no result. By this one's age, even the first backup becomes overdue.
+    const begin = { text: `write ${result}`, apply: () => put(result, "", 0o644, account) };
+    return [...(existsSync(result) ? [] : [begin]), ...service(TIMER, writes(unitFile(TIMER)))];
+  }
+  // The node would report the backup as overdue.
   const forget = { text: `remove ${result}`, apply: () => rmSync(result) };
   return [...turnOff(TIMER), ...(existsSync(result) ? [forget] : [])];
 }

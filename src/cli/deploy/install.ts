@@ -155,7 +155,7 @@ export async function install(context: CliContext, path: string, options: Instal
     ...(isRunning && !isStale && !isLooping ? [] : [awaitNode(context, config)]),
     ...(mustPromote ? [promote(context, config)] : []),
     ...(isKeepalivedFirst ? [] : ofKeepalived),
-    ...backupTimer(config, site, writes),
+    ...backupTimer(config, site, account, writes),
   ];
   // Before the start, which may need them.
   const peers = site.virtualIp === undefined ? null : vrrpPeers(keepalivedOf(bundle), config);
