@@ -1,17 +1,18 @@
 /**
  * Writes the program of a release that uses every export, with the types that the release declared.
  *
- * Classes and enums are nominal: no program can have a copy of one. So wherever the old declarations name one, they get
- * the present one, and its old shape stays beside it as `NameThen`, to be compared member by member.
+ * Classes, enums and symbols are nominal: no program can have a copy of one. So wherever the old declarations name one, they
+ * get the present one. The old shape of a class or enum stays beside it as `NameThen`, to be compared member by member.
  */
 import { join } from "node:path";
 import { type Declarations, ENTRIES, type Export, exportsOf, GENERATED, ROOT } from "./declarations.js";
 
 const NOMINAL = /^export declare (abstract class|class|(?:const )?enum) (\w+)/gm;
+const SYMBOL = /^export declare const (\w+): unique symbol;$/gm;
 
 const presentFile = (path: string) => JSON.stringify(join(ROOT, "dist/src", path.replace(/\.d\.ts$/, ".js")));
 
-/** The declarations of a release, with the classes and enums of `present`. */
+/** The declarations of a release, with the classes, enums and symbols of `present`. */
 export function rebound(then: Declarations, present: Declarations): Declarations {
   const homes = Object.entries(present).flatMap(([path, text]) =>
     [...text.matchAll(NOMINAL)].map(([, , name]) => ({ path, name })),
@@ -20,6 +21,12 @@ export function rebound(then: Declarations, present: Declarations): Declarations
     if (path === GENERATED) return `export * from ${presentFile(path)};\n`;
     return text
       .replace(/^ +(#private|private |protected ).*;\n/gm, "")
+      .replace(SYMBOL, (whole, name: string) => {
+        const home = Object.keys(present).find((each) => present[each]?.includes(whole));
+        return home === undefined
+          ? whole
+          : `import { ${name} } from ${presentFile(home)};\nexport { ${name} };`;
+      })
       .replace(NOMINAL, (whole, kind: string, name: string) => {
         const named = homes.filter((home) => home.name === name);
         const home = named.find((each) => each.path === path) ?? named[0];
