@@ -6,6 +6,7 @@ import type { KeyLease } from "../../src/client/key-lease.js";
 import { KeyRequests } from "../../src/client/key-requests.js";
 import type { StateView } from "../../src/state/index.js";
 import type { v1 } from "../../src/wire/index.js";
+import { until } from "../until.js";
 import type { ClientLibrary } from "./work.js";
 
 /** The first cluster version with `once`, named locks, and files that remember a token. */
@@ -33,16 +34,19 @@ export async function leaveKeysAndTokens(
   library: ClientLibrary,
   nodes: readonly string[],
 ): Promise<{ server: ResumeKeys; keys: v1.IResumeKeyRecord[]; tokens: Tokens }> {
+  let isResolving = false;
   const server = library.connectKeys({
     ...SERVER,
     nodes,
     incarnation: 1,
     leaseMs: RECORDED_LEASE_MS,
-    resolve: () => Promise.reject(new Error("it stays unresolved")),
+    // It never ends. After an error the library would try again, and each attempt changes the key's record.
+    resolve: () => new Promise(() => (isResolving = true)),
   });
   await server.once(DONE, 1, { intent: () => INTENT, effect: () => "shipped" });
   const dying = { intent: () => INTENT, effect: () => Promise.reject(new Error("the server dies here")) };
   await assert.rejects(server.once(UNFINISHED, 1, dying), /the server dies here/);
+  await until("the library resolves the intent", CALL_MS, () => isResolving);
   const releasedEpoch = Number((await server.claim(RELEASED, new Uint8Array())).epoch);
   await server.release(RELEASED, releasedEpoch);
 
