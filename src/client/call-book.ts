@@ -2,7 +2,7 @@ import type { Runtime } from "../runtime/api.js";
 import { copyOf } from "../wire/copy.js";
 import { classOf, ErrorCode, HoldfastError } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
-import { checkedDeadline, checkSendable } from "./arguments.js";
+import { checkedDeadline, checkOptions, checkSendable } from "./arguments.js";
 import {
   Call,
   type CallHandle,
@@ -13,6 +13,7 @@ import {
   rejection,
   retryAfter,
   tooLate,
+  CALL_OPTIONS,
 } from "./call.js";
 import { Deadlines } from "./call-deadlines.js";
 import { CallQueue, type QueueOwner } from "./call-queue.js";
@@ -90,6 +91,7 @@ export class CallBook implements CallTaker, QueueOwner {
     if (lost) return Promise.reject(handleGone(spec.handle));
     const deadlineMs = spec.options?.deadlineMs ?? this.#settings.deadlineMs;
     try {
+      checkOptions(spec.options, CALL_OPTIONS);
       checkedDeadline(deadlineMs);
       checkSendable(v1.FileRequest, spec.body);
     } catch (thrown) {

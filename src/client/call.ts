@@ -1,5 +1,6 @@
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
+import { checkOptions } from "./arguments.js";
 import type { FileLink } from "./link.js";
 import type { Outcome } from "./outcomes.js";
 import type { Backoff } from "./retry.js";
@@ -15,8 +16,12 @@ export interface CallOptions {
   readonly waitForAvailable?: boolean;
 }
 
+export const CALL_OPTIONS = ["deadlineMs", "signal", "waitForAvailable"];
+
 /** Only these, out of the options of an operation that makes several calls. */
-export function callOptions({ deadlineMs, signal, waitForAvailable }: CallOptions): CallOptions {
+export function callOptions(options: CallOptions): CallOptions {
+  checkOptions(options, CALL_OPTIONS);
+  const { deadlineMs, signal, waitForAvailable } = options;
   return {
     ...(deadlineMs === undefined ? {} : { deadlineMs }),
     ...(signal === undefined ? {} : { signal }),

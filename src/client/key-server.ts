@@ -2,7 +2,7 @@ import type { Runtime } from "../runtime/api.js";
 import type { HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
-import { checkFunction, checkText, invalid } from "./arguments.js";
+import { checkFunction, checkOptions, checkText, invalid } from "./arguments.js";
 import type { CoordinatorLink, LinkSettings } from "./coordinator-link.js";
 import type { KeyCommands } from "./key-commands.js";
 import type { KeyCallOptions } from "./key-options.js";
@@ -88,9 +88,11 @@ export function parseAddress(address: string): { readonly host: string; readonly
 }
 
 const CALLBACKS = ["resolve", "onGain", "onRecall", "onLeaseExpired", "onLeaseLost"] as const;
+const OPTIONS = ["server", "incarnation", "group", "address", "leaseMs", "watchdog", "balance", ...CALLBACKS];
 
 /** What the server registers, but for its incarnation. Throws INVALID_ARGUMENT. */
 export function nodeRecordOf(options: KeyServerOptions): v1.INodeRecord {
+  checkOptions(options, OPTIONS);
   const { server, incarnation, group, address, leaseMs, resolve, onRecall, balance = false } = options;
   checkText("server", server);
   if (server === "") throw invalid("server", server, "a name");

@@ -426,7 +426,9 @@ export class ResumeKeys {
     this.#onEnd();
   }
 
-  #deadline({ deadlineMs = this.#settings.deadlineMs }: KeyCallOptions = {}): number {
+  #deadline(options: KeyCallOptions = {}): number {
+    checkOptions(options, ["deadlineMs"]);
+    const { deadlineMs = this.#settings.deadlineMs } = options;
     return this.#runtime.clock.monotonicMs() + checkedDeadline(deadlineMs);
   }
 

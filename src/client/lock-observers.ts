@@ -4,7 +4,7 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { LockObservation } from "../wire/lock-observation.js";
 import { parseLockName } from "../wire/named-locks.js";
-import { checkedDeadline } from "./arguments.js";
+import { checkedDeadline, checkOptions } from "./arguments.js";
 import type { LockLink } from "./lock-link.js";
 
 const ATTEMPT_MS = 1_500;
@@ -39,6 +39,7 @@ export class LockObservers {
 
   async *observe(name: string, options: ObserveOptions): AsyncGenerator<LockHolder | null> {
     parseLockName(name);
+    checkOptions(options, ["deadlineMs", "signal"]);
     const { signal, deadlineMs = this.deadlineMs } = options;
     checkedDeadline(deadlineMs);
     if (this.#isClosed) throw new HoldfastError(ErrorCode.CANCELLED, "the session was closed");

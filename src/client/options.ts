@@ -1,6 +1,6 @@
 import { parseAddress } from "../wire/address.js";
 import { limits } from "../wire/limits.js";
-import { checkText, invalid } from "./arguments.js";
+import { checkOptions, checkText, invalid } from "./arguments.js";
 
 /** What a program may set when it connects. All times in milliseconds. */
 export interface ClientOptions {
@@ -77,11 +77,16 @@ const DEFAULTS = {
   witness: true,
 } as const;
 
+const OPTIONS = ["nodes", "tls", ...Object.keys(DEFAULTS)];
+const TLS_OPTIONS = ["ca", "cert", "key", "caFile", "certFile", "keyFile"];
+
 /** A node takes no more channels of one session. */
 const CHANNELS_MAX = 32;
 
 /** Fills in the defaults; throws INVALID_ARGUMENT with the value that is wrong. */
 export function resolveOptions(options: ClientOptions): ClientSettings {
+  checkOptions(options, OPTIONS);
+  if (typeof options.tls === "object") checkOptions(options.tls, TLS_OPTIONS);
   const handleTimeoutMs = options.sessionTimeoutMs ?? 0;
   const settings = { ...DEFAULTS, ...withoutUndefined(options), handleTimeoutMs } as ClientSettings;
   if (!Array.isArray(settings.nodes) || settings.nodes.length === 0)

@@ -6,7 +6,7 @@ import type { v1 } from "../wire/index.js";
 import { FENCE_INSTANCE } from "../wire/named-locks.js";
 import { Access, type AccessOption, accessBits, type DispositionOption, dispositionOf } from "./access.js";
 import { type KindOption, kindOf } from "./access.js";
-import { checkOptionalBytes } from "./arguments.js";
+import { checkOptionalBytes, checkOptions } from "./arguments.js";
 import { type CallOptions, callOptions } from "./call.js";
 import type { ConnectionState } from "./connection-table.js";
 import type { Source } from "./content-source.js";
@@ -56,6 +56,11 @@ export interface OpenOptions extends CallOptions {
    */
   readonly closeMyOrphans?: boolean;
 }
+
+const OPEN_OPTIONS = [
+  ...["disposition", "access", "shareMode", "kind", "createGuid", "timeoutMs", "fence", "waitForShare"],
+  ...["deleteOnClose", "directory", "lease", "appInstance", "blob", "closeMyOrphans"],
+];
 
 /** Between two tries to open a file that another client keeps others out of. */
 const SHARE_PAUSE_MS = 100;
@@ -151,6 +156,7 @@ export class Session {
   /** Opens "share:/path". */
   async open(file: string, options: OpenOptions = {}): Promise<Handle> {
     const { share, path } = parsePath(file);
+    checkOptions(options, OPEN_OPTIONS);
     checkOptionalBytes("createGuid", options.createGuid);
     checkOptionalBytes("blob", options.blob);
     const createGuid = options.createGuid ?? this.#runtime.random.bytes(16);

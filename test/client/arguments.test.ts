@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { connectKeys, ErrorCode, NOT_DONE, ResumeKeys } from "../../src/client/index.js";
+import { connect, connectKeys, ErrorCode, NOT_DONE, ResumeKeys } from "../../src/client/index.js";
 import { resolveOptions } from "../../src/client/options.js";
 import { limits } from "../../src/wire/limits.js";
 import { FakeNetwork } from "./fake-network.js";
@@ -102,6 +102,48 @@ describe("client: arguments that cannot be sent", () => {
     ]);
     await world.settle(handle.write(0, STATE));
     assert.equal(session.state, "ready");
+    session.abandon();
+  });
+});
+
+describe("client: a misspelled option", () => {
+  const nodes = ["127.0.0.1:1"];
+  const meant = (name: string) => new RegExp(`^there is no option \\w+: write ${name}$`);
+
+  it("is rejected by connect and connectKeys, with the right name", async () => {
+    for (const [name, options] of Object.entries({
+      sessionTimeoutMs: { sessionTimeout: 5_000 },
+      tls: { TLS: {} },
+      caFile: { tls: { cafile: "ca.crt" } },
+    }) as [string, object][]) {
+      await rejectAtOnce([[() => connect({ nodes, ...options }), meant(name)]]);
+      assert.throws(() => connectKeys({ nodes, server: "a", ...options }), invalid(meant(name)));
+    }
+    for (const [given, name] of [
+      ["lease", "leaseMs"],
+      ["leaseMS", "leaseMs"],
+      ["watchDog", "watchdog"],
+      ["onLeaselost", "onLeaseLost"],
+    ] as const)
+      assert.throws(() => connectKeys({ nodes, server: "a", [given]: 1 }), invalid(meant(name)));
+  });
+
+  it("is rejected by each kind of call", async () => {
+    const { session, handle } = await opened();
+    const keys = connectKeys({ nodes, server: "a" });
+    const deadline = { deadline: 1_000 } as never;
+    await rejectAtOnce([
+      [() => session.open("demo:/a", { timeout: 1_000 } as never), meant("timeoutMs")],
+      [() => session.open("demo:/a", { sharemode: {} } as never), meant("shareMode")],
+      [() => session.stat("demo:/a", deadline), meant("deadlineMs")],
+      [() => session.readFile("demo:/a", deadline).next(), meant("deadlineMs")],
+      [() => session.writeFile("demo:/a", STATE, deadline), meant("deadlineMs")],
+      [() => session.observe("job", deadline)[Symbol.asyncIterator]().next(), meant("deadlineMs")],
+      [() => handle.write(0, STATE, deadline), meant("deadlineMs")],
+      [() => keys.get("a", deadline), meant("deadlineMs")],
+      [() => keys.store("a", 1, STATE, deadline), meant("deadlineMs")],
+    ]);
+    keys.close();
     session.abandon();
   });
 });
