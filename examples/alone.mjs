@@ -2,7 +2,7 @@
 // Beside `make up`: node examples/alone.mjs NAME [crash]
 import { connect } from "holdfast/client";
 
-const nodes = (process.env["NODES"] ?? "127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403").split(",");
+const nodes = (process.env["HOLDFAST_ENDPOINTS"] ?? "127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403").split(",");
 const [name = "clerk"] = process.argv.slice(2);
 const session = await connect({ nodes, clientName: name, identity: name });
 const book = await session.open("demo:/balance", {

@@ -4,7 +4,7 @@ import { randomBytes } from "node:crypto";
 import grpc from "@grpc/grpc-js";
 import { loadSync } from "@grpc/proto-loader";
 
-const nodes = (process.env["NODES"] ?? "127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403").split(",");
+const nodes = (process.env["HOLDFAST_ENDPOINTS"] ?? "127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403").split(",");
 const [name = "lines", count = "10"] = process.argv.slice(2);
 const includeDirs = ["proto", "node_modules/holdfast/proto"];
 const types = loadSync("holdfast/v1/files.proto", { includeDirs, keepCase: true, longs: Number });

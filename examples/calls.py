@@ -14,7 +14,7 @@ import grpc
 from holdfast.v1 import files_pb2 as files
 from holdfast.v1 import files_pb2_grpc
 
-nodes = os.environ.get("NODES", "127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403").split(",")
+nodes = os.environ.get("HOLDFAST_ENDPOINTS", "127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403").split(",")
 name = sys.argv[1] if len(sys.argv) > 1 else "lines"
 count = int(sys.argv[2]) if len(sys.argv) > 2 else 10
 services = [files_pb2_grpc.FileServiceStub(grpc.insecure_channel(node)) for node in nodes]

@@ -7,6 +7,8 @@ import { connectKeys, RequestFailed } from "holdfast/client";
 
 const nodes = (process.env["HOLDFAST_ENDPOINTS"] ?? "127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403").split(",");
 const [server, port, directory] = process.argv.slice(2);
+const NO_FILE = ["ENOENT", "ENAMETOOLONG"];
+const isFinal = (error) => error instanceof RequestFailed || ["INVALID_ARGUMENT", "SEQUENCE_MISORDERED"].includes(error.codeName);
 
 // The intent says what the file shall hold, so another server resolves an unfinished write by doing it again.
 async function write({ file, value }, { checkLease }) {
@@ -33,7 +35,7 @@ const keys = connectKeys({
 function add(query) {
   const [client, name] = ["client", "name"].map((field) => /^[\w-]*/.exec(query.get(field) ?? "")[0]);
   const file = `${client}.${name}`;
-  const before = () => readFile(`${directory}/${file}`, "utf8").catch(() => "0");
+  const before = () => readFile(`${directory}/${file}`, "utf8").catch((error) => (NO_FILE.includes(error.code) ? "0" : Promise.reject(error)));
   const intent = async () => ({ file, value: Number(await before()) + Number(query.get("by")) });
   return keys.once(`counters/${client}`, Number(query.get("request")), { intent, effect: write });
 }
@@ -46,5 +48,5 @@ createServer((request, response) => {
   const bodyOf = (error) => ({ code: error.codeName ?? error.code ?? error.message, owner: error.extras?.owner?.grpcAddress });
   add(new URLSearchParams(request.url.split("?")[1]))
     .then((result) => send(200, result))
-    .catch((error) => send(error instanceof RequestFailed ? 400 : 503, bodyOf(error)));
+    .catch((error) => send(isFinal(error) ? 400 : 503, bodyOf(error)));
 }).listen(Number(port), "127.0.0.1", () => console.log(`${server} is ready`));

@@ -2,7 +2,7 @@
 // Beside `make up`: node examples/fenced-leader.mjs NAME
 import { connect } from "holdfast/client";
 
-const nodes = (process.env["NODES"] ?? "127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403").split(",");
+const nodes = (process.env["HOLDFAST_ENDPOINTS"] ?? "127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403").split(",");
 const name = process.argv[2] ?? "worker";
 const session = await connect({ nodes, clientName: name });
 

@@ -53,9 +53,9 @@ func Connect(nodes []string, config *tls.Config) (*Locks, error) {
 	return locks, nil
 }
 
-// FromEnvironment reads NODES, and for TLS the files in HOLDFAST_TLS_CA, HOLDFAST_TLS_CERT and HOLDFAST_TLS_KEY.
+// FromEnvironment reads HOLDFAST_ENDPOINTS, and for TLS the files in HOLDFAST_TLS_CA, HOLDFAST_TLS_CERT and HOLDFAST_TLS_KEY.
 func FromEnvironment() (*Locks, error) {
-	nodes := strings.Split(os.Getenv("NODES"), ",")
+	nodes := strings.Split(os.Getenv("HOLDFAST_ENDPOINTS"), ",")
 	if nodes[0] == "" {
 		nodes = []string{"127.0.0.1:7401", "127.0.0.1:7402", "127.0.0.1:7403"}
 	}

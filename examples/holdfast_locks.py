@@ -30,8 +30,8 @@ class Locks:
 
     @classmethod
     def from_environment(cls):
-        """Reads NODES, and for TLS the files in HOLDFAST_TLS_CA, HOLDFAST_TLS_CERT and HOLDFAST_TLS_KEY."""
-        nodes = os.environ.get("NODES", "127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403").split(",")
+        """Reads HOLDFAST_ENDPOINTS, and for TLS the files in HOLDFAST_TLS_CA, HOLDFAST_TLS_CERT and HOLDFAST_TLS_KEY."""
+        nodes = os.environ.get("HOLDFAST_ENDPOINTS", "127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403").split(",")
         if not os.environ.get("HOLDFAST_TLS_CA"):
             return cls(nodes)
         pems = [pathlib.Path(os.environ[f"HOLDFAST_TLS_{part}"]).read_bytes() for part in ("CA", "KEY", "CERT")]

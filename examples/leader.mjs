@@ -2,10 +2,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "holdfast/client";
 
-const { NODES = "127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403", HOLDFAST_TLS_CA: caFile } = process.env;
+const { HOLDFAST_ENDPOINTS: nodes = "127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403", HOLDFAST_TLS_CA: caFile } = process.env;
 const tls = caFile && { caFile, certFile: process.env.HOLDFAST_TLS_CERT, keyFile: process.env.HOLDFAST_TLS_KEY };
 const [name] = process.argv.slice(2);
-const session = await connect({ nodes: NODES.split(","), clientName: name, tls });
+const session = await connect({ nodes: nodes.split(","), clientName: name, tls });
 
 const lock = await session.lock("leader", { value: name, timeoutMs: 10_000, watchdog: true });
 for (; !lock.lost.aborted && !lock.recalled.aborted; await sleep(50)) console.log(name, lock.token);

@@ -21,7 +21,7 @@ spec:
             - -c
             - node examples/leader.mjs $HOSTNAME & trap "kill $!" TERM; while kill -0 $! 2>/dev/null; do wait $!; code=$?; done; sleep 1; exit $code
           env:
-            - { name: NODES, value: "holdfast:7401" }
+            - { name: HOLDFAST_ENDPOINTS, value: "holdfast:7401" }
             - { name: HOLDFAST_TLS_CA, value: /tls/ca.crt }
             - { name: HOLDFAST_TLS_CERT, value: /tls/tls.crt }
             - { name: HOLDFAST_TLS_KEY, value: /tls/tls.key }

@@ -2,7 +2,7 @@
 // Beside `make up`: node examples/log.mjs NAME LINES
 import { connect, ErrorCode, HoldfastError } from "holdfast/client";
 
-const nodes = (process.env["NODES"] ?? "127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403").split(",");
+const nodes = (process.env["HOLDFAST_ENDPOINTS"] ?? "127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403").split(",");
 const [name = "writer", lines = "10"] = process.argv.slice(2);
 const session = await connect({ nodes, clientName: name });
 const log = await session.open("demo:/shared.log", { disposition: "open-if" });

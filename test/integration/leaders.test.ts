@@ -90,7 +90,7 @@ describe("named locks in other languages", function () {
     );
     assert.ok(steps.length >= 8);
     const holdfast = `${quoted(process.execPath)} ${quoted(bin)}`;
-    const env = { NODES: cluster.endpoints, HOLDFAST_ENDPOINTS: cluster.endpoints };
+    const env = { HOLDFAST_ENDPOINTS: cluster.endpoints };
     await typeSteps(steps, { cwd: root, env }, (command) =>
       command
         .replace("follower.mjs", "$& > >(sed -u 's/token: [0-9]*/token: N/')")
@@ -129,7 +129,7 @@ describe("named locks in other languages", function () {
       const PYTHONPATH = `${join(directory, "stubs")}:${join(directory, "examples")}`;
       const child = spawn(program, args, {
         stdio: ["ignore", isFollower ? "pipe" : openSync(log, "a"), "pipe"],
-        env: { ...process.env, no_proxy: "127.0.0.1", NODES: nodes, PYTHONPATH },
+        env: { ...process.env, no_proxy: "127.0.0.1", HOLDFAST_ENDPOINTS: nodes, PYTHONPATH },
       });
       undo.push(() => child.kill("SIGKILL"));
       return child;

@@ -37,7 +37,7 @@ describe("the recipes of the manual", function () {
   function run(program: string, args: string[], env = {}): { child: ChildProcess; end: Promise<Ended> } {
     const child = spawn(program, args, {
       stdio: ["ignore", "pipe", "pipe"],
-      env: { ...process.env, ...env, NODES: cluster.endpoints },
+      env: { ...process.env, ...env, HOLDFAST_ENDPOINTS: cluster.endpoints },
     });
     running.add(child);
     child.once("exit", () => running.delete(child));

@@ -93,7 +93,7 @@ describe("a cluster of coordinators alone under systemd, by the manual's command
       await must(operator, "holdfast certs user worker --folder holdfast-cluster/certs");
       const certificate = (name: string) => operator.path(`${DIRECTORY}/certs/${name}`);
       const env = {
-        NODES: hosts.map(({ address }) => `${address}:7401`).join(),
+        HOLDFAST_ENDPOINTS: hosts.map(({ address }) => `${address}:7401`).join(),
         HOLDFAST_TLS_CA: certificate("ca.crt"),
         HOLDFAST_TLS_CERT: certificate("worker.crt"),
         HOLDFAST_TLS_KEY: certificate("worker.key"),
