@@ -1,13 +1,11 @@
 // Counters in files. Start several servers on one directory: no request counts twice, whichever of them dies.
-// Beside `make up`: node examples/counter-server.mjs NAME PORT DIRECTORY
-// POST /add?client=c&request=7&name=hits&by=5   ->   {"value":5}
+// Beside `make up`: node examples/counter-server.mjs NAME PORT DIRECTORY, then POST /add?client=c&request=7&name=hits&by=5
 import { mkdir, readFile, rename, writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import { connectKeys, RequestFailed } from "holdfast/client";
 
 const nodes = (process.env["HOLDFAST_ENDPOINTS"] ?? "127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403").split(",");
 const [server, port, directory] = process.argv.slice(2);
-const NO_FILE = ["ENOENT", "ENAMETOOLONG"];
 const isFinal = (error) => error instanceof RequestFailed || ["INVALID_ARGUMENT", "SEQUENCE_MISORDERED"].includes(error.codeName);
 
 // The intent says what the file shall hold, so another server resolves an unfinished write by doing it again.
@@ -35,7 +33,7 @@ const keys = connectKeys({
 function add(query) {
   const [client, name] = ["client", "name"].map((field) => /^[\w-]*/.exec(query.get(field) ?? "")[0]);
   const file = `${client}.${name}`;
-  const before = () => readFile(`${directory}/${file}`, "utf8").catch((error) => (NO_FILE.includes(error.code) ? "0" : Promise.reject(error)));
+  const before = () => readFile(`${directory}/${file}`, "utf8").catch((error) => (["ENOENT", "ENAMETOOLONG"].includes(error.code) ? "0" : Promise.reject(error)));
   const intent = async () => ({ file, value: Number(await before()) + Number(query.get("by")) });
   return keys.once(`counters/${client}`, Number(query.get("request")), { intent, effect: write });
 }
