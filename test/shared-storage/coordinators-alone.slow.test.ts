@@ -73,14 +73,14 @@ describe("a cluster of coordinators alone under systemd, by the manual's command
   });
 
   it("warns of a host whose backup has never run", async () => {
-    const [, n2] = hosts;
+    const [n1] = hosts;
     await must(
-      n2,
+      n1,
       `systemctl stop holdfast-backup.timer holdfast-backup
       touch --no-create --date='4 hours ago' /var/lib/holdfast/backup-result`,
     );
     await shows("BACKUP_OVERDUE");
-    await must(n2, "systemctl start holdfast-backup holdfast-backup.timer");
+    await must(n1, "systemctl start holdfast-backup holdfast-backup.timer");
     await shows("");
   });
 
@@ -224,9 +224,11 @@ describe("a cluster of coordinators alone under systemd, by the manual's command
   it("saves a snapshot by its timer that can be restored, and warns of a backup that has failed or is overdue", async () => {
     const [n1] = hosts;
     const soon = "/run/systemd/system/holdfast-backup.timer.d";
+    // Earlier snapshots, as of a full hour, may be from before the key.
     await must(
       n1,
       `systemctl is-enabled holdfast-backup.timer; systemctl is-active holdfast-backup.timer; mkdir ${soon}
+      systemctl stop holdfast-backup.timer holdfast-backup; rm ${BACKUPS}/*.snapshot
       printf '[Timer]\\nOnActiveSec=1\\nRandomizedDelaySec=0\\nAccuracySec=1ms\\n' >${soon}/soon.conf
       systemctl daemon-reload; systemctl restart holdfast-backup.timer`,
     );
