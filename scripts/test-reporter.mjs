@@ -1,4 +1,4 @@
-// Mocha reporter for test/runner: prints failures in full and the slowest files, and writes the counts to HOLDFAST_TEST_REPORT.
+// Mocha reporter for test/runner: prints failures in full and the slowest files and tests, and writes the counts to HOLDFAST_TEST_REPORT.
 import { subscribe } from "node:diagnostics_channel";
 import { writeFileSync } from "node:fs";
 import { relative } from "node:path";
@@ -6,6 +6,7 @@ import mocha from "mocha";
 
 const { Base } = mocha.reporters;
 const SLOW_FILE_MS = 2_000;
+const SLOW_TEST_MS = 30_000;
 const SUMMARY_MAX = 400;
 /** A failed test may leave a client behind, which would keep the process alive until the job's time limit. */
 const EXIT_AFTER_FAILURE_MS = 2_000;
@@ -35,6 +36,9 @@ export default class CountingReporter extends Base {
     };
     runner.on("suite", () => took());
     runner.on("test end", (test) => took(test.file));
+    runner.on("pass", ({ title, duration }) => {
+      if (duration > SLOW_TEST_MS) console.log(`   ${(duration / 1000).toFixed(0)} s: ${title}`);
+    });
     runner.on("suite end", (suite) => took(suite.file));
     runner.on("pending", (test) => {
       const title = test.fullTitle();

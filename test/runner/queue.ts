@@ -13,8 +13,8 @@ export type Run = (job: Job, slot: Slot) => Promise<void>;
 
 const STAGES: readonly Stage[] = ["costly", "parallel", "serial", "tolerant", "virtual", "alone"];
 
-/** These start together, so that the many processes of smbtorture run beside the node with the longest lease. */
-const PAIR = ["kernel/systemd", "protocols/smb/torture"];
+/** These start together, so that the many processes of smbtorture run beside a single node with a long lease. */
+const PAIR = ["upgrade/releases", "protocols/smb/torture"];
 
 /** Jobs that may run together follow each other, the longest first, so that the lanes end together. A new job counts as long. */
 export function inOrder(jobs: readonly Job[], durations: Durations): Job[] {
