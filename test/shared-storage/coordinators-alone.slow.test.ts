@@ -18,6 +18,7 @@ import type { Host } from "../lab/host.js";
 import { STORAGE_PROGRAMS, VIRTUAL_IP_PROGRAMS } from "../lab/needs.js";
 import { CHECKOUT } from "../lab/network.js";
 import { WITHIN_MS } from "../lab/processes.js";
+import { repeats, SOAK } from "../soak.js";
 import { until } from "../until.js";
 import { DIRECTORY, everything, useSystemdSite } from "./systemd-site.js";
 
@@ -27,6 +28,7 @@ const STORAGE_PACKAGES = ["ceph-common", "ceph-fuse", "fuse3", "keepalived", "nf
 const CEPH_ADMIN = ["/etc/ceph/ceph.conf", "/etc/ceph/ceph.client.admin.keyring"];
 const BUILD_ID = "/usr/lib/holdfast/dist/src/build-id";
 const COPY = "rm -rf copy; cp -a holdfast-cluster copy";
+const LEASE_CHANGES = repeats(3, 5);
 const BACKUPS = "/var/lib/holdfast-backup";
 
 interface Listed {
@@ -84,7 +86,7 @@ describe("a cluster of coordinators alone under systemd, by the manual's command
     await shows("");
   });
 
-  it("keeps leaders in three languages over TLS, through a silent host and five changes of the lease, which cause no failover", async function () {
+  it(`keeps leaders in three languages over TLS, through a silent host and ${LEASE_CHANGES} changes of the lease, which cause no failover`, async function () {
     if (!hasOtherLanguages()) this.skip();
     const directory = mkdtempSync(join(tmpdir(), "holdfast-leaders-"));
     const programs: ChildProcess[] = [];
@@ -108,7 +110,7 @@ describe("a cluster of coordinators alone under systemd, by the manual's command
       const lines: string[] = [];
       const waiters = async () =>
         (JSON.parse(await must(operator, "holdfast locks -o json")) as Listed).items[0]?.waiters.length;
-      const order = ["go", "python", "script", "go", "python"] as const;
+      const order = (["go", "python", "script", "go", "python"] as const).slice(0, repeats(4, 5));
       for (const [i, name] of order.entries()) {
         const [program = "", ...args] = commands[name];
         const child = spawn(program, [...args, `${name}-${i}`], {
@@ -130,9 +132,9 @@ describe("a cluster of coordinators alone under systemd, by the manual's command
       // Go and Python begin at the first node. Each language leads through a rolling restart, and waits through others.
       const rounds = [
         () => fallSilent(hosts[0] as Host).then(() => site.changeLease(3_000)),
-        () => site.changeLease(5_000).then(() => site.changeLease(undefined)),
-        () => site.changeLease(2_000),
+        () => site.changeLease(5_000),
         () => site.changeLease(undefined),
+        ...(SOAK ? [() => site.changeLease(2_000).then(() => site.changeLease(undefined))] : []),
       ];
       for (const [turn, round] of rounds.entries()) {
         await round();
