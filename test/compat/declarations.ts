@@ -14,6 +14,7 @@ export const RELEASES = [
   "0481aa60",
   "50921f8e",
   "07da521e",
+  "5a0c3a25",
 ] as const;
 export type Release = (typeof RELEASES)[number];
 

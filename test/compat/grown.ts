@@ -19,4 +19,5 @@ export const GROWN: Readonly<Record<Release, readonly string[]>> = {
   "0481aa60": [],
   "50921f8e": [],
   "07da521e": [],
+  "5a0c3a25": [],
 };
