@@ -86,6 +86,18 @@ describe("a cluster of coordinators alone under systemd, by the manual's command
     await shows("");
   });
 
+  it("saves a snapshot by a run that begins before its node listens", async () => {
+    const late = "/run/systemd/system/holdfast.service.d";
+    const result = await must(
+      hosts[1],
+      `mkdir ${late}; systemctl cat holdfast | sed -n 's|^ExecStart=\\(.*\\)|[Service]\\nExecStart=\\nExecStart=/bin/sh -c "sleep 3; exec \\1"|p' >${late}/late.conf
+      test -s ${late}/late.conf; systemctl daemon-reload; systemctl restart holdfast; rm -r ${late}
+      systemctl restart holdfast-backup || true; systemctl daemon-reload; cat /var/lib/holdfast/backup-result`,
+    );
+    assert.equal(result.trim(), "success");
+    await site.healthyStatus();
+  });
+
   it(`keeps leaders in three languages over TLS, through a silent host and ${LEASE_CHANGES} changes of the lease, which cause no failover`, async function () {
     if (!hasOtherLanguages()) this.skip();
     const directory = mkdtempSync(join(tmpdir(), "holdfast-leaders-"));

@@ -22,7 +22,7 @@ export function backupFiles(config: NodeConfig, site: Site, account: Account): I
     "Environment=HOLDFAST_ENDPOINTS=",
     config.advertise.grpc,
   )
-    .replace("/usr/bin/holdfast", () =>
+    .replaceAll("/usr/bin/holdfast", () =>
       [process.execPath, join(PROGRAM, "bin", "holdfast.js")].map(unitWord).join(" "),
     )
     .replace(/--keep \d+/, `--keep ${snapshotsKept}`)
