@@ -5,7 +5,7 @@ BASE_PORT ?= 7401
 NODE ?= node
 STORAGE ?= local
 
-.PHONY: help up demo lab lab-kubernetes hosts deb test test-slow test-soak build install lint format unit oracle sim mutants chaos figures bench bench-locks bench-files bench-clients bench-webdav bench-failover bench-peers bench-scale bench-nfs-scale bench-keys bench-routing bench-stores budget explore release record picture clean
+.PHONY: help up demo lab lab-kubernetes hosts deb test test-slow test-soak build install lint format unit oracle sim mutants chaos figures bench bench-locks bench-files bench-clients bench-webdav bench-failover bench-peers bench-scale bench-nfs-scale bench-keys bench-load bench-routing bench-run bench-stores budget explore release record picture clean
 
 .DEFAULT_GOAL := help
 
@@ -50,8 +50,8 @@ format: install ## format the sources, and wrap the pages
 test: build ## run the fast tier: lint, in-process tests, one real failover; ONLY=area,...
 	@ONLY="$(ONLY)" $(NODE) dist/test/runner/main.js fast
 
-test-slow: build ## run the slow tier: real processes, clients and storage, simulations; ONLY=area,...
-	@ONLY="$(ONLY)" $(NODE) dist/test/runner/main.js slow
+test-slow: build ## run the slow tier: real processes, clients and storage, simulations; ONLY=area,... PART=k/n
+	@ONLY="$(ONLY)" PART="$(PART)" $(NODE) dist/test/runner/main.js slow
 
 test-soak: build ## run the soak tier, which CI does not: repetitions, long runs, new seeds; MINUTES=n for new seeds alone, ONLY=area,...
 	@ONLY="$(ONLY)" MINUTES="$(MINUTES)" $(NODE) dist/test/runner/main.js soak
@@ -82,7 +82,7 @@ bench: build ## measure durable operations per second and named locks against et
 	@$(NODE) dist/bench/locks/main.js
 	@$(NODE) dist/bench/files/main.js
 
-bench-locks: build ## measure named locks against etcd and ZooKeeper, and with many waiters and holders, as root; ONLY=rates,callers ROUNDS=n
+bench-locks: build ## measure named locks against etcd and ZooKeeper, and with many waiters and holders, as root; ONLY=rates,go,callers ROUNDS=n
 	@ONLY="$(ONLY)" ROUNDS="$(ROUNDS)" $(NODE) dist/bench/locks/main.js
 
 bench-files: build ## measure file throughput against Samba; ONLY=large,folder,smb,windows,acls,listing,kernel ROUNDS=n JSON=file
@@ -107,11 +107,18 @@ bench-scale: build ## measure a million handles; ONLY=state|live|snapshot|restar
 bench-nfs-scale: build ## measure a large directory, many opens and many locks over NFS, beside a tenth of each
 	@$(NODE) dist/bench/nfs-scale.js
 
-bench-keys: build ## measure the death of a server with many resume keys, and stores beside the last release; KEYS=n ROUNDS=n
+bench-keys: build ## measure the death of a server with many resume keys, stores beside the last release, and objects beside etcd and Redis; KEYS=n ROUNDS=n
 	@KEYS="$(KEYS)" ROUNDS="$(ROUNDS)" $(NODE) dist/bench/keys.js
+	@ROUNDS="$(ROUNDS)" $(NODE) dist/bench/objects/main.js
+
+bench-load: build ## measure whether one client slows the others, and costs with many keys; ONLY=name,... SCALE=0.1
+	@ONLY="$(ONLY)" SCALE="$(SCALE)" $(NODE) dist/bench/load/main.js
 
 bench-routing: build ## measure a server on route: pauses at failures, balancing, and rates beside nginx; ROUNDS=n ONLY=pauses,rates
 	@ROUNDS="$(ROUNDS)" ONLY="$(ONLY)" $(NODE) dist/bench/routing/main.js
+
+bench-run: build ## measure holdfast run: pauses at failures, rates beside nginx, and memory; ROUNDS=n ONLY=pauses,rates
+	@ROUNDS="$(ROUNDS)" ONLY="$(ONLY)" $(NODE) dist/bench/run/main.js
 
 budget: build ## count promises, trips and allocated bytes of each small-file operation; ARGS='--promises --bytes --calls'
 	@$(NODE) dist/bench/budget/main.js $(ARGS)

@@ -16,7 +16,7 @@ const WITHIN_MS = 60_000;
 /** With what the library adds, an intent and a response have about as many bytes as a value of etcd. */
 const INTENT = "i".repeat(230);
 const VALUE = Buffer.alloc(256, 1);
-const STEPS = { intent: () => INTENT, effect: (intent: string) => intent };
+const STEPS = { fingerprint: null, intent: () => INTENT, effect: (intent: string) => intent };
 
 /** Runs the request with this number under a key. */
 type Request = (key: string, request: number) => Promise<unknown>;

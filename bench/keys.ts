@@ -1,7 +1,7 @@
 /**
  * `make bench-keys`: the death of a file server with many resume keys, the rate of stores beside the last release, that of
- * `once` beside etcd, and three times as many keys that expire.
- * Environment: KEYS (100,000), ROUNDS (5), ONLY (takeover, stores, once, expiry).
+ * `once` and of `Keys` beside etcd, and three times as many keys that expire.
+ * Environment: KEYS (100,000), ROUNDS (5), ONLY (takeover, stores, once, go, expiry).
  */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -11,6 +11,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { askAny } from "../src/admin/ask.js";
 import * as library from "../src/client/index.js";
 import { LATEST_RELEASE, moduleOf, releaseProgram } from "../test/upgrade/release-program.js";
+import { GO_LOADS, goRates } from "./go-rates.js";
 import { type HoldfastCluster, startHoldfast } from "./holdfast-cluster.js";
 import { expiringKeys, IN_FLIGHT, inParallel, requestRates, spread } from "./key-requests.js";
 import { publish, table } from "./markdown.js";
@@ -142,11 +143,24 @@ try {
     once: () => requestRates(directory, ROUNDS),
     expiry: () => expiringKeys(directory, 3 * KEYS),
   };
+  const names = [...Object.keys(parts), "go"];
+  const chosen = ONLY ? ONLY.split(",") : names;
+  assert.ok(
+    chosen.every((name) => names.includes(name)),
+    `ONLY names some of ${names.join(", ")}`,
+  );
   const paragraphs = [[`Rounds: ${ROUNDS}. A cell with a range has the median before it.`]];
   for (const [name, measure] of Object.entries(parts))
-    if (!ONLY || ONLY.split(",").includes(name)) paragraphs.push(await measure());
-  assert.ok(paragraphs.length > 1, `ONLY names some of ${Object.keys(parts).join(", ")}`);
-  publish("keys", paragraphs);
+    if (chosen.includes(name)) paragraphs.push(await measure());
+  if (paragraphs.length > 1) publish("keys", paragraphs);
+  if (chosen.includes("go")) {
+    const cluster = await startHoldfast(join(directory, "for-go"), null);
+    try {
+      publish("go-keys", await goRates(cluster, directory, GO_LOADS.keys, ROUNDS));
+    } finally {
+      await cluster.stop();
+    }
+  }
 } finally {
   rmSync(directory, { recursive: true, force: true });
 }

@@ -1,9 +1,9 @@
 """A client in Python: appends each line to demo:/calls.log once, whichever node dies.
 
-Beside `make up`, with Debian's python3-grpcio and python3-grpc-tools:
+Beside `make up`, with Debian's python3-grpcio, python3-protobuf and protobuf-compiler-grpc:
 
     mkdir stubs
-    python3 -m grpc_tools.protoc -I proto --python_out=stubs --grpc_python_out=stubs proto/holdfast/v1/*.proto
+    protoc -I proto --python_out=stubs --grpc_out=stubs --plugin=protoc-gen-grpc=/usr/bin/grpc_python_plugin proto/holdfast/v1/*.proto
     PYTHONPATH=stubs python3 examples/calls.py NAME LINES
 """
 import os

@@ -27,7 +27,6 @@ const keys = connectKeys({
   leaseMs: 3_000,
   watchdog: true,
   resolve: write,
-  onLeaseLost: () => process.exit(75),
 });
 
 function add(query) {

@@ -16,7 +16,7 @@ async function pay(payment, { checkLease }) {
   return payment;
 }
 await mkdir(String(directory), { recursive: true });
-const keys = connectKeys({ nodes, server, group: "payments", leaseMs: 3_000, watchdog: true, resolve: pay, onLeaseLost: () => process.exit(75) });
+const keys = connectKeys({ nodes, server, group: "payments", leaseMs: 3_000, watchdog: true, resolve: pay });
 await keys.register();
 process.once("SIGTERM", () => void keys.leave().finally(() => process.exit(0)));
 createServer((request, response) => {

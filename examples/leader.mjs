@@ -8,5 +8,7 @@ const [name] = process.argv.slice(2);
 const session = await connect({ nodes: nodes.split(","), clientName: name, tls });
 
 const lock = await session.lock("leader", { value: name, timeoutMs: 10_000, watchdog: true });
-for (; !lock.lost.aborted && !lock.recalled.aborted; await sleep(50)) console.log(name, lock.token);
+for (; !lock.signal.aborted; await sleep(50)) console.log(name, lock.token);
+// After a loss, a supervisor has to start it again.
+process.exitCode = lock.lost.aborted ? 75 : 0;
 await session.close();

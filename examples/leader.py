@@ -7,3 +7,4 @@ with Locks.from_environment().lock("leader", value=sys.argv[1], timeout=10) as l
     while lock.held() and not lock.recalled.is_set():
         print(sys.argv[1], lock.token, flush=True)
         time.sleep(0.05)
+    sys.exit(0 if lock.held() else 75)

@@ -95,7 +95,7 @@ const PAST_POLICY =
   /\bcommitState\b(?!\.\w+\(| = new )|\.(hasCapacity|isUnsent|isFree)\(|\bdeferCommits\b(?!\?:)/;
 
 /** Directories in which no file may import itself through others. */
-const ACYCLIC = ["filenode/", "protocols/smb/", "replica/", "vfs/"];
+const ACYCLIC = ["client/", "filenode/", "protocols/smb/", "replica/", "vfs/"];
 const graph = new Map();
 
 // Time, chance and timers belong to the runtime, so that the simulation owns them.
@@ -125,13 +125,16 @@ const MAY_BLOCK = {
   "auth/": "all",
   "fence/launcher.ts": "all",
   "fence/program.ts": "all",
-  "watchdog/program-watchdog.ts": "spawn",
+  "watchdog/launch.ts": "all",
+  "watchdog/processes.ts": "all",
+  "watchdog/process-tree.ts": "spawnSync",
+  "watchdog/program-link.ts": "all",
   "vfs/stat-worker.ts": "all",
   // The data directory, the package and /proc are local.
   "storage/": "all",
   "console/server.ts": "readFileSync",
   "watchdog/link.ts": "rmSync",
-  "watchdog/protocol.ts": "openSync",
+  "watchdog/protocol.ts": "openSync rmSync",
   "node/configured-fence.ts": "existsSync",
   "node/data-directory.ts": "all",
   "node/owner.ts": "all",
@@ -147,7 +150,7 @@ const MAY_BLOCK = {
   "node/rights.ts": "statSync",
   "protocols/webdav/certificate.ts": "readFileSync",
   // In a client, once for each connection.
-  "client/certificates.ts": "readFileSync",
+  "client/connection/certificates.ts": "readFileSync",
   "runtime/log-sink.ts": "fstatSync openSync writeSync",
   "node/yaml-file.ts": "readFileSync",
   // On local storage only.
@@ -217,17 +220,11 @@ for (const directory of SIMULATED.filter((each) => existsSync(each)))
 function checkTimeAndChance(name, text) {
   text.split("\n").forEach((line, i) => {
     const code = line.replace(/\/\/.*$/, "").replace(/^\s*\*.*$/, "");
-    const hit = WORLD.exec(code);
+    // A socket of our own declares the method of that name.
+    const hit = WORLD.exec(code.replace(/^ +setTimeout\(\w+: /, ""));
     if (hit)
       problems.push(`${name}:${i + 1}: ${hit[1]} outside src/runtime; take a Clock, Scheduler or Random`);
   });
-}
-
-const contracts = join(root, "proto", "holdfast", "v1");
-for (const file of existsSync(contracts) ? readdirSync(contracts) : []) {
-  const code = readFileSync(join(contracts, file), "utf8").replace(/\/\/.*/g, "");
-  for (const [, field, name] of code.matchAll(/\boptional\s+([\w.]+\s+(\w+)\s*=[^;]*;)/g))
-    problems.push(`${file}: Debian 12's grpc_tools rejects "optional"; write: oneof _${name} { ${field} }`);
 }
 
 const checked = new Set();

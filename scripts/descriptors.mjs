@@ -44,24 +44,27 @@ function symbolsOf(object) {
 
 function message(type) {
   const maps = type.fieldsArray.filter(({ map }) => map);
+  // Each `optional` field has a oneof of its own, and those have to come last.
+  const oneofs = type.oneofsArray.toSorted((a, b) => a.isProto3Optional - b.isProto3Optional);
   return {
     name: type.name,
     field: type.fieldsArray.map((each) => ({
       ...field(each.map ? { ...each, repeated: true, resolvedType: entryType(each) } : each),
-      oneofIndex: each.partOf ? type.oneofsArray.indexOf(each.partOf) : undefined,
+      oneofIndex: each.partOf ? oneofs.indexOf(each.partOf) : undefined,
+      proto3Optional: each.partOf?.isProto3Optional || undefined,
     })),
     nestedType: [...only(protobuf.Type, type.nestedArray).map(message), ...maps.map(mapEntry)],
     enumType: only(protobuf.Enum, type.nestedArray).map(enumeration),
-    oneofDecl: type.oneofsArray.map(({ name }) => ({ name })),
+    oneofDecl: oneofs.map(({ name }) => ({ name })),
   };
 }
 
-function field({ name, id, repeated, type, resolvedType }) {
+function field({ name, id, repeated, type, resolvedType, options }) {
   const kind = resolvedType ? (resolvedType instanceof protobuf.Enum ? "enum" : "message") : type;
   return {
     name,
     number: id,
-    jsonName: camelCase(name),
+    jsonName: options?.json_name ?? camelCase(name),
     label: FieldDescriptorProto.Label[repeated ? "LABEL_REPEATED" : "LABEL_OPTIONAL"],
     type: FieldDescriptorProto.Type[`TYPE_${kind.toUpperCase()}`],
     typeName: resolvedType?.fullName,

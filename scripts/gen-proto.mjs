@@ -46,7 +46,7 @@ if (!existsSync(dts) || statSync(dts).mtimeMs <= newest) {
     generate("grpc", [health, reflection("v1")], ["--root", "grpc", "--no-convert"]);
     generate(
       "holdfast",
-      files.map((file) => copyWithOptional(file, copies)),
+      files.map((file) => copyWithJsonNames(file, copies)),
       ["-p", copies],
     );
   } finally {
@@ -56,15 +56,12 @@ if (!existsSync(dts) || statSync(dts).mtimeMs <= newest) {
 // The compiler passes these by: it copies neither JavaScript nor declarations.
 cpSync(outDir, join(root, "dist", "src", "gen"), { recursive: true });
 
-/**
- * A field that may be absent is written `oneof _name { type name = 1; }`. That is what `optional` stands for, and a protoc
- * before 3.15 rejects the keyword. pbjs gets the keyword, or it would add `_name` to the types and to JSON.
- */
-function copyWithOptional(file, directory) {
+/** Java cannot have a field named `descriptor`. Such a field keeps that name in JSON, and in the package's exported types. */
+function copyWithJsonNames(file, directory) {
   const copy = join(directory, relative(join(root, "proto"), file));
   const text = readFileSync(file, "utf8");
   mkdirSync(dirname(copy), { recursive: true });
-  writeFileSync(copy, text.replace(/\boneof _(\w+) \{\s*([\w.]+ \1 = \d+;)\s*\}/g, "optional $2"));
+  writeFileSync(copy, text.replace(/\w+ = (\d+) \[json_name = "(\w+)"\]/g, "$2 = $1"));
   return copy;
 }
 
@@ -112,6 +109,7 @@ function generate(module, copies, flags) {
   const declarations = readFileSync(types, "utf8")
     // What they say of a field is its name once more.
     .replace(/\/\*\*[^]*?\*\/\n+/g, "")
+    .replaceAll("holdfast.v1.", "v1.")
     .replace(/^import Long = require\("long"\);$/m, "")
     .replace('from "protobufjs"', 'from "./protobufjs/minimal.js"');
   // Comments serve pbts alone. Without them and its indentation the module is a fifth of the size, which every start of a
@@ -137,9 +135,15 @@ function withoutIndentation(code) {
 function copyRuntime() {
   const from = dirname(require.resolve("protobufjs/package.json"));
   const to = join(outDir, "protobufjs");
-  const copy = (name) => cpSync(join(from, name), join(to, name));
+  // Half of it is comments on an API that programs do not call.
+  const copy = (name) => {
+    cpSync(join(from, name), join(to, name));
+    const text = readFileSync(join(to, name), "utf8");
+    writeFileSync(join(to, name), text.replace(/^ *\/\*\*[^]*?\*\//gm, "").replace(/\n{2,}/g, "\n"));
+  };
   require("protobufjs/minimal.js");
   for (const file of Object.keys(require.cache)) if (file.startsWith(from + sep)) copy(relative(from, file));
-  for (const name of ["minimal.d.ts", "index.d.ts", "LICENSE"]) copy(name);
+  for (const name of ["minimal.d.ts", "index.d.ts"]) copy(name);
+  cpSync(join(from, "LICENSE"), join(to, "LICENSE"));
   writeFileSync(join(to, "package.json"), '{ "type": "commonjs" }\n');
 }

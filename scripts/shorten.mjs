@@ -52,6 +52,16 @@ function withStatementsShared(code) {
   return shared + [...functions].map(([name, body]) => `\nfunction ${name}(O,M,key,P){\n${body}\n}`).join("");
 }
 
+/** Every codec throws these. */
+const ERRORS = { tooDeep: '$E("max depth exceeded")', outOfRange: '$RangeError("index out of range")' };
+
+function withErrorsShared(code) {
+  let shared = code;
+  for (const [name, error] of Object.entries(ERRORS))
+    shared = `${shared.replaceAll(`throw ${error};`, `throw ${name}();`)}\nfunction ${name}(){return ${error};}`;
+  return shared;
+}
+
 /** The same program in fewer bytes. Messages, fields and the texts of errors keep their names. */
 export function shorten(code) {
   const short = code.replace(TOKEN, (token) => {
@@ -60,5 +70,5 @@ export function shorten(code) {
     if (token.startsWith('"')) return token;
     return Object.hasOwn(LOCALS, token) ? LOCALS[token] : token.trim();
   });
-  return `const H=Object.hasOwnProperty;${withStatementsShared(short)}`;
+  return `const H=Object.hasOwnProperty;${withErrorsShared(withStatementsShared(short))}`;
 }

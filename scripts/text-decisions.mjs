@@ -24,8 +24,6 @@ const MAY_READ = [
   "node/schema/problems.ts",
   // The texts of the state are a stored format: the same log must give the same bytes.
   "wire/stored-texts.ts",
-  // The texts of a past release no longer change.
-  "cli/deploy/removed-settings.ts",
   // These only reword a message for its reader.
   "console/share-errors.ts",
   "node/storage-exits.ts",

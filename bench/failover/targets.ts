@@ -31,13 +31,13 @@ export async function holdfastTarget(
 ): Promise<Target> {
   const cluster = await TestCluster.start(3, options);
   const owner = { node: OWNER.server, nodeIncarnation: OWNER.incarnation };
+  const { keys, epoch } = await claimKeys(cluster);
   const method: UnaryMethod = {
     path: "/holdfast.v1.Coordinator/StoreKey",
-    request: (key) => v1.StoreKey.encode({ key, ...owner, epoch: 1, state: VALUE }).finish(),
+    request: (key) => v1.StoreKey.encode({ key, ...owner, epoch, state: VALUE }).finish(),
     accepts: (bytes) => !v1.CommandResult.decode(bytes).error,
   };
   const store = new UnaryStore(method);
-  const keys = await claimKeys(cluster);
   const byAddress = (address: string) => cluster.nodes.find((node) => node.grpc === address)?.name ?? "";
   return {
     name,
@@ -63,15 +63,15 @@ export async function holdfastTarget(
   };
 }
 
-/** Claims every key that the probes write, in the name of a file server that stays alive meanwhile. */
-async function claimKeys(cluster: TestCluster): Promise<ResumeKeys> {
+/** Claims every key that the probes write, in the name of a file server that stays alive meanwhile. New keys have one epoch. */
+async function claimKeys(cluster: TestCluster): Promise<{ keys: ResumeKeys; epoch: number }> {
   const keys = connectKeys({ nodes: cluster.nodes.map((node) => node.grpc), ...OWNER });
   const names = [
     ...Array.from({ length: PROBE_KEYS }, (_, i) => `probe-${i}`),
     ...Array.from({ length: LOAD_KEYS }, (_, i) => `load-${i}`),
   ];
-  await Promise.all(names.map((name) => keys.claim(name, VALUE)));
-  return keys;
+  const [first] = await Promise.all(names.map((name) => keys.claim(name, VALUE)));
+  return { keys, epoch: first?.epoch ?? 0 };
 }
 
 /** Varint-length-prefixed field of wire type 2. */

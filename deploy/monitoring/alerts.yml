@@ -3,11 +3,12 @@
 #   scrape_configs:
 #     - job_name: holdfast
 #       static_configs: [{ targets: ["10.77.0.1:7501", "10.77.0.2:7501", "10.77.0.3:7501"] }]
+# Give each further cluster a job of its own, named holdfast/NAME. The Helm chart's PodMonitor does.
 groups:
   - name: holdfast
     rules:
       - alert: HoldfastNodeAway
-        expr: up{job="holdfast"} == 0
+        expr: up{job=~"holdfast(/.+)?"} == 0
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -16,12 +17,22 @@ groups:
           next: "holdfast status; on its host: systemctl status holdfast"
       - alert: HoldfastMajorityAway
         # The other critical alerts need a node that responds. This one takes every target of the job for a voter.
-        expr: avg by (job) (up{job="holdfast"}) <= 0.5
+        expr: avg by (job) (up{job=~"holdfast(/.+)?"}) <= 0.5
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "No majority of the nodes responds: clients wait"
           next: "start the nodes that are down; if the quorum is permanently lost: docs/operating/recovery.md#the-majority-is-lost"
+      - alert: HoldfastNoTargets
+        # A pod that is pending or deleted is no target, so no other alert sees it. A job that is gone is remembered for a day.
+        expr: >-
+          (group by (job) (last_over_time(up{job=~"holdfast(/.+)?"}[1d])) unless group by (job) (up{job=~"holdfast(/.+)?"}))
+          or absent_over_time(up{job=~"holdfast(/.+)?"}[1d])
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Prometheus finds no node of {{ or $labels.job \"any cluster\" }}"
+          next: "kubectl get pods; if the cluster was uninstalled, silence this for a day"
       - alert: HoldfastNoLeader
         expr: max by (job) (holdfast_leader_known) == 0
         for: 15s

@@ -1,4 +1,5 @@
-/** Which certificates belong to a group of file servers, and so see and take its resume keys. */
+/** Which certificates belong to a group of file servers, and so see and take its resume keys and named locks. */
+import { prefixOf } from "../wire/group-names.js";
 import { groupOf } from "../wire/server-record.js";
 import type { Policy } from "./subject.js";
 
@@ -7,7 +8,7 @@ export class KeyGroups {
   constructor(
     private readonly certificate: string,
     private readonly isOperator: () => boolean,
-    private readonly policy: Pick<Policy, "keyGroups" | "node">,
+    private readonly policy: Pick<Policy, "keyGroups" | "node" | "hasGroup">,
   ) {}
 
   admits(group: string): boolean {
@@ -26,9 +27,17 @@ export class KeyGroups {
     return !this.admitsByRule(group) && this.inheritedGroup() === group;
   }
 
-  /** The listed group that keeps this certificate from a named lock: its locks begin with its name and a slash. */
-  closesLock(name: string): string | undefined {
+  /** The group that keeps this certificate from a lock or a key: its names begin with its own and a slash. */
+  closes(name: string): string | undefined {
+    if (!name.includes("/")) return undefined;
+    if (this.isOutsider(name) && this.policy.hasGroup?.(prefixOf(name))) return prefixOf(name);
     return this.listed().find((group) => name.startsWith(`${group}/`) && !this.admits(group));
+  }
+
+  /** True if this name would be closed to the certificate once its group is known. */
+  isOutsider(name: string): boolean {
+    const group = prefixOf(name);
+    return group !== "" && !this.admits(group);
   }
 
   /** The groups that `tls.keyGroups` names. */

@@ -1,8 +1,10 @@
 import type { Audit } from "../runtime/audit.js";
 import { provenName } from "../wire/caller.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import { privateNames } from "../wire/group-names.js";
 import type { v1 } from "../wire/index.js";
 import { ipOfGrpcPeer } from "../wire/networks.js";
+import { groupOf } from "../wire/server-record.js";
 import type { Exposure } from "./exposure.js";
 import { KeyGroups } from "./key-groups.js";
 import type { Who } from "./table.js";
@@ -23,7 +25,14 @@ export interface Policy {
   /** `tls.keyGroups`: the certificates that a group of file servers admits, besides the one that has its name. */
   keyGroups?(): Readonly<Record<string, readonly string[]>> | undefined;
   node?(name: string): v1.INodeRecord | undefined;
+  /** Whether the cluster has seen a certificate or a server of this group. */
+  hasGroup?(name: string): boolean;
+  ownerOfKey?(key: string): v1.INodeRecord | undefined;
+  /** Called with the name in the certificate of each call. */
+  sawCertificate?(name: string): void;
 }
+
+type Details = Readonly<Record<string, string>>;
 
 /** Whether a certificate with this common name is a member's. */
 export function isOfMember(policy: Pick<Policy, "isMember" | "sharedName">, proven: string): boolean {
@@ -76,15 +85,25 @@ export class Subject {
     return new KeyGroups(this.principal, () => this.is("operator"), this.policy);
   }
 
-  /** Why it may not take the lock with this plain name; null when it may. */
-  lockRefusal(name: string): HoldfastError | null {
-    const group = this.groups.closesLock(name);
+  /** Why it may not take or observe the lock with this plain name; null when it may. */
+  lockRefusal(action: string, name: string): HoldfastError | null {
+    return this.nameRefusal(this.groups.closes(name), action, { lock: name });
+  }
+
+  /** The same for a resume key. One that the caller's group had before another group owned its name stays open to it. */
+  keyRefusal(action: string, key: string): HoldfastError | null {
+    const { groups, policy } = this;
+    const group = groups.closes(key);
+    const owner = group === undefined ? undefined : policy.ownerOfKey?.(key);
+    if (owner !== undefined && groups.admits(groupOf(owner))) return null;
+    return this.nameRefusal(group, action, { key });
+  }
+
+  private nameRefusal(group: string | undefined, action: string, details: Details): HoldfastError | null {
     if (group === undefined) return null;
-    const text = `the locks that begin with ${group}/ are private, and their group does not admit ${this.principal}`;
-    this.refused("Acquire", text);
-    return new HoldfastError(ErrorCode.PERMISSION_DENIED, text, {
-      next: `choose another name, or add ${this.principal} to the group in tls.keyGroups of every node`,
-    });
+    const error = HoldfastError.fromDetail(privateNames(group));
+    this.refused(action, error.message, details);
+    return error;
   }
 
   /** The record of a file server or of one of our nodes, as this node has it. */
@@ -111,9 +130,17 @@ export class Subject {
   }
 
   /** For the audit log. */
-  refused(action: string, error: string): void {
+  refused(action: string, error: string, details?: Details): void {
     const { principal: user, address } = this;
-    this.audit?.note({ protocol: "grpc", user, address, action, result: "refused", error });
+    this.audit?.note({
+      protocol: "grpc",
+      user,
+      address,
+      action,
+      ...(details && { details }),
+      result: "refused",
+      error,
+    });
   }
 }
 

@@ -52,7 +52,7 @@ export class View {
   }): boolean => {
     const { subject } = this;
     const lock = share === BUILT_IN_SHARE ? path?.slice(lockPath("").length) : undefined;
-    if (lock !== undefined && subject.groups.closesLock(lock) !== undefined) return false;
+    if (lock !== undefined && subject.groups.closes(lock) !== undefined) return false;
     return principal === subject.principal ? subject.sees(share ?? "") : subject.seesPaths(share ?? "");
   };
 

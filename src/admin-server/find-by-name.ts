@@ -6,6 +6,7 @@ import type { v1 } from "../wire/index.js";
 import { BUILT_IN_SHARE, lockPath } from "../wire/named-locks.js";
 import type { Pause } from "./lists.js";
 import { partyOf } from "./named-locks.js";
+import type { Silences } from "./silences.js";
 
 const SHOWN = 50;
 const PARTIES_SHOWN = 5;
@@ -18,30 +19,36 @@ export async function findLocksAndKeys(
   text: string,
   view: View,
   pause: Pause,
+  silences?: Silences,
 ): Promise<v1.IFindReply> {
-  return { ...(await findLocks(state, text, view, pause)), ...(await findKeys(state, text, view, pause)) };
+  const { found, claims } = await findLocks(state, text, view, pause);
+  const locks = claims.map((claim) => foundLock(state, claim, silences));
+  return { locks, locksFound: found, ...(await findKeys(state, text, view, pause)) };
 }
 
-async function findLocks(state: StateView, text: string, view: View, pause: Pause): Promise<v1.IFindReply> {
+async function findLocks(state: StateView, text: string, view: View, pause: Pause) {
   const best = new Best<ClaimRecord>(text);
+  // Operators copy the long form, SHARE:/.locks/NAME, from other lists.
+  const mayBeLong = text.includes(":/") || text.includes(lockPath(""));
   let examined = 0;
   for (const claim of state.lockClaims()) {
     if (++examined % SLICE === 0) await pause();
-    if (!best.matches(claim.name)) continue;
+    const name = mayBeLong ? `${claim.share || BUILT_IN_SHARE}:/${lockPath(claim.name)}` : claim.name;
+    if (!best.matches(name)) continue;
     const [[holder], [waiter]] = [state.lockHolders(claim), state.lockWaiters(claim)];
     // A lock counts once, by its first claim.
     if (claim !== (holder ?? waiter)) continue;
     if (view.has({ share: claim.share || BUILT_IN_SHARE, path: lockPath(claim.name) }))
-      best.add(claim.name, waiter !== undefined, claim);
+      best.add(name, waiter !== undefined, claim);
   }
-  return { locks: best.items().map((claim) => foundLock(state, claim)), locksFound: best.found };
+  return { claims: best.items(), found: best.found };
 }
 
-function foundLock(state: StateView, { share, name }: ClaimRecord): v1.IFoundLock {
+function foundLock(state: StateView, { share, name }: ClaimRecord, silences?: Silences): v1.IFoundLock {
   const holders = [...state.lockHolders({ share, name })].sort((a, b) => a.token - b.token);
   const waiters = [...state.lockWaiters({ share, name })];
   const parties = (claims: ClaimRecord[]) =>
-    claims.slice(0, PARTIES_SHOWN).map((each) => partyOf(state, each));
+    claims.slice(0, PARTIES_SHOWN).map((each) => partyOf(state, each, silences));
   const newestToken = holders.at(-1)?.token ?? 0;
   return {
     lock: { share, name, holders: parties(holders), waiters: parties(waiters), newestToken },
@@ -101,7 +108,7 @@ class Best<Item> {
   private readonly wanted: string;
 
   constructor(private readonly text: string) {
-    this.wanted = searchable(text);
+    this.wanted = searchable(text.trim());
   }
 
   matches(name: string): boolean {
@@ -110,7 +117,11 @@ class Best<Item> {
 
   add(name: string, needsAttention: boolean, item: Item): void {
     this.found += 1;
-    const ranked = { rank: name === this.text ? 0 : needsAttention ? 1 : 2, name, item };
+    const ranked = {
+      rank: name === this.text || name === this.text.trim() ? 0 : needsAttention ? 1 : 2,
+      name,
+      item,
+    };
     if (this.last !== undefined && inOrder(ranked, this.last) > 0) return;
     if (this.kept.push(ranked) < 2 * SHOWN) return;
     this.kept = this.kept.sort(inOrder).slice(0, SHOWN);

@@ -1,44 +1,29 @@
 /** What operators ask about resume keys and the file servers that own them. */
 import type { View } from "../access/views.js";
 import { unknownNode } from "../coordinator/index.js";
+import { entryPage } from "../coordinator/entry-pages.js";
 import { keyPage } from "../coordinator/key-pages.js";
-import { type StateView, supports } from "../state/index.js";
+import type { StateView } from "../state/index.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { count } from "../wire/format.js";
 import { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
 import { quoted } from "../wire/shell.js";
-import type { Pause } from "./lists.js";
 
 /** Resume keys, page by page, with their owners. */
-export async function listKeys(
-  state: StateView,
-  request: v1.IListKeysRequest,
-  view: View,
-  pause: Pause,
-): Promise<v1.IListKeysReply> {
+export function listKeys(state: StateView, request: v1.IListKeysRequest, view: View): v1.IListKeysReply {
+  if (request.entriesOf) {
+    if (!view.hasKeysOf(state.key(request.entriesOf)?.owner)) return {};
+    const { entries, nextEntry = "" } = entryPage(state, request.entriesOf, request.pageToken ?? "");
+    return { entries, nextPageToken: nextEntry };
+  }
   const query = { ...request.query, after: request.pageToken || (request.query?.after ?? "") };
   // A misspelled name would look like a server that owns nothing.
   if (query.node && state.node(query.node) === undefined) throw unknownNode(state, query.node);
-  const { keys, nextKey } = await keyPage(state, query, view, pause);
+  const { keys, nextKey } = keyPage(state, query, view);
   const owners = [...new Set(keys.map(({ owner }) => owner ?? ""))].flatMap((name) => state.node(name) ?? []);
-  return { keys, owners: owners.map(view.node), nextPageToken: nextKey };
-}
-
-/** Proposes an operator's command on keys, once every member can apply it. */
-export function changeKeys(
-  state: StateView,
-  command: Pick<v1.ICommand, "removeKeys" | "dropIntents">,
-  propose: (command: v1.ICommand) => Promise<v1.ICommandResult>,
-): Promise<v1.ICommandResult> {
-  if (supports(state.cluster(), "keyLifetimes")) return propose(command);
-  throw new HoldfastError(
-    ErrorCode.NOT_SUPPORTED,
-    "keys and intents are removed from cluster version 14 on",
-    {
-      next: "holdfast status -o wide shows the older member",
-    },
-  );
+  const sized = keys.map((key) => ({ ...key, stateBytes: state.key(key.key ?? "")?.state?.length ?? 0 }));
+  return { keys: sized, owners: owners.map(view.node), nextPageToken: nextKey };
 }
 
 /** Forgets a foreign file server that is gone for good. `propose` throws a rejection. */
@@ -71,11 +56,6 @@ function removable(state: StateView, request: v1.IRemoveServerRequest): string[]
     throw rejection(
       `${name} has ${count(owned, "resume key")} that no server has taken over`,
       "start a server of its group, or add --drop-keys to delete them",
-    );
-  if (owned > 0 && !supports(state.cluster(), "orderedKeys"))
-    throw rejection(
-      "keys are dropped from cluster version 13 on",
-      "holdfast status -o wide shows the older member",
     );
   const keys: string[] = [];
   for (const { key } of state.keyHeads(name)) if (keys.push(key) === limits.keysPerEntryMax) break;

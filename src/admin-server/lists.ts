@@ -10,6 +10,7 @@ import { isBelow } from "../wire/paths.js";
 import { requireShare, unknownNode } from "../coordinator/index.js";
 import type { HandleRecord, SessionRecord, StateView } from "../state/index.js";
 import { failoversOf } from "./former-owners.js";
+import { silenceOfServer, type Silences } from "./silences.js";
 
 /** Sessions and handles scanned between yields: a listing must not block the event loop. */
 export const SLICE = 1_000;
@@ -54,7 +55,12 @@ function sessionsAfter(state: StateView, request: v1.IListRecordsRequest, from: 
 }
 
 /** The file nodes, with what each owns. */
-export function listNodes(state: StateView, request: v1.IListRecordsRequest, view: View): v1.IListNodesReply {
+export function listNodes(
+  state: StateView,
+  request: v1.IListRecordsRequest,
+  view: View,
+  silences?: Silences,
+): v1.IListNodesReply {
   const wanted = request.filterNode || request.id || "";
   const nodes: v1.INodeRecord[] = [];
   const extras: v1.INodeExtra[] = [];
@@ -62,7 +68,7 @@ export function listNodes(state: StateView, request: v1.IListRecordsRequest, vie
     const name = node.name;
     if (wanted !== "" && name !== wanted) continue;
     nodes.push(view.node(node));
-    extras.push({ name, ...state.loadOf(name) });
+    extras.push({ name, ...state.loadOf(name), ...silenceOfServer(node, silences) });
   }
   if (wanted !== "" && nodes.length === 0) throw unknownNode(state, wanted);
   return { nodes, extras };
@@ -236,23 +242,28 @@ function isAtOrBelow({ share, path }: HandleRecord, name: string): boolean {
     .some((top) => [path, printable(path)].some((each) => each === top || isBelow(each, top)));
 }
 
-/** Failover records, oldest first; one when an id is given. */
+/** Failover records and outages, oldest first; one when an id is given. */
 export function listFailovers(state: StateView, request: v1.IListRecordsRequest): v1.IListFailoversReply {
   const { zeroWallMs } = state.cluster();
-  // The record of a restart has only cluster time, which omits the periods without a leader.
-  const timeOf = (clusterMs: number) =>
-    zeroWallMs === 0 ? "" : new Date(zeroWallMs + clusterMs).toISOString();
-  const all = failoversOf(state)
-    .map((record) => ({ ...record, wallTime: record.wallTime || timeOf(record.begunMs) }))
-    .sort((a, b) => a.id - b.id);
-  if (!request.id) return { failovers: all.slice(-limits.pageMax) };
-  const one = all.filter((record) => String(record.id) === request.id);
-  if (one.length === 0) {
+  // A record that has only cluster time is newer than the latest setting of the date.
+  const timeOf = ({ wallMs, begunMs }: { wallMs: number; begunMs: number }) =>
+    wallMs + zeroWallMs === 0 ? "" : new Date(wallMs || zeroWallMs + begunMs).toISOString();
+  const wanted = <Record extends { readonly id: number }>(records: Record[]) =>
+    records
+      .filter(({ id }) => !request.id || String(id) === request.id)
+      .sort((a, b) => a.id - b.id)
+      .slice(-limits.pageMax);
+  const failovers = wanted(failoversOf(state)).map((each) => ({
+    ...each,
+    wallTime: each.wallTime || timeOf(each),
+  }));
+  const outages = wanted([...state.outages()]);
+  if (request.id && failovers.length + outages.length === 0) {
     throw new HoldfastError(ErrorCode.UNKNOWN_FAILOVER, `there is no failover ${request.id}`, {
       next: "holdfast failovers",
     });
   }
-  return { failovers: one };
+  return { failovers, outages };
 }
 
 /** Operations, oldest first; those whose id begins with `id` when one is given. */

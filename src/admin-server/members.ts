@@ -1,5 +1,4 @@
 import type { MemberChange, Replica } from "../replica/api.js";
-import { supports } from "../state/versions.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
 import { quoted } from "../wire/shell.js";
@@ -168,10 +167,6 @@ export async function changeMembers(
     );
   }
   const wanted = action as MemberChange["action"];
-  if (request.member?.awaitsVote && !supports(replica.state.cluster(), "memberReplacement"))
-    throw new HoldfastError(ErrorCode.NOT_SUPPORTED, "a member runs a version that promotes no learner", {
-      next: "holdfast members add --learner, then holdfast members promote",
-    });
   const rejected = await replica.changeMembers({
     action: wanted,
     member: memberOf(wanted, request.member ?? {}, [...replica.state.members()], used),

@@ -1,15 +1,20 @@
 import type { View } from "../access/views.js";
 import { lockNamed } from "../coordinator/index.js";
-import { type ClaimRecord, type StateView, supports } from "../state/index.js";
+import type { ClaimRecord, StateView } from "../state/index.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { BUILT_IN_SHARE, lockPath } from "../wire/named-locks.js";
+import { silenceOfClaim, type Silences } from "./silences.js";
 import { nameOf } from "./waits.js";
 
 const PARTIES_SHOWN = 100;
 
-export function getLock(state: StateView, request: v1.IGetLockRequest, view: View): v1.INamedLockState {
-  requireLocksByName(state);
+export function getLock(
+  state: StateView,
+  request: v1.IGetLockRequest,
+  view: View,
+  silences?: Silences,
+): v1.INamedLockState {
   const lock = lockNamed(state, request.name ?? "");
   if (!view.has({ share: lock.share || BUILT_IN_SHARE, path: lockPath(lock.name) }))
     throw new HoldfastError(ErrorCode.PERMISSION_DENIED, "this lock is private", {
@@ -17,7 +22,7 @@ export function getLock(state: StateView, request: v1.IGetLockRequest, view: Vie
     });
   const holders = [...state.lockHolders(lock)].sort((a, b) => a.token - b.token || a.number - b.number);
   const parties = (claims: ClaimRecord[]) =>
-    claims.slice(0, PARTIES_SHOWN).map((each) => partyOf(state, each));
+    claims.slice(0, PARTIES_SHOWN).map((each) => partyOf(state, each, silences));
   return {
     ...lock,
     holders: parties(holders),
@@ -26,16 +31,19 @@ export function getLock(state: StateView, request: v1.IGetLockRequest, view: Vie
   };
 }
 
-export function partyOf(state: StateView, claim: ClaimRecord): v1.ILockParty {
+export function partyOf(state: StateView, claim: ClaimRecord, silences?: Silences): v1.ILockParty {
   const { id: handleId, token, value, timeoutMs, shared, recalled, revoked } = claim;
   const { session } = state.claimAsHandle(claim);
   const who = session.clientName || nameOf(session);
-  return { who, handleId, token, value, timeoutMs, shared, recalled, revoked };
-}
-
-export function requireLocksByName(state: StateView): void {
-  if (supports(state.cluster(), "locksByName")) return;
-  throw new HoldfastError(ErrorCode.NOT_SUPPORTED, "named locks are transferred from cluster version 14 on", {
-    next: "holdfast status -o wide shows the older member",
-  });
+  return {
+    who,
+    handleId,
+    token,
+    value,
+    timeoutMs,
+    shared,
+    recalled,
+    revoked,
+    ...silenceOfClaim(state, claim, silences),
+  };
 }

@@ -1,5 +1,4 @@
 import type { Replica } from "../replica/api.js";
-import { supports } from "../state/versions.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
@@ -17,10 +16,6 @@ export async function replaceMember(replica: Replica, name: string, used: readon
       next: "holdfast members",
     });
   const byHand = `holdfast members remove ${name}, then holdfast members add`;
-  if (!supports(replica.state.cluster(), "memberReplacement"))
-    throw new HoldfastError(ErrorCode.NOT_SUPPORTED, "a member runs a version that cannot replace members", {
-      next: byHand,
-    });
   const raftId = Math.max(...used, ...members.map((each) => each.raftId)) + 1;
   if (raftId > limits.raftIdMax)
     throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, `no member id is left above ${raftId - 1}`, {

@@ -7,8 +7,9 @@ import type {
 } from "@grpc/grpc-js";
 import { subjectOf } from "../access/subject.js";
 import { PRIVATE_KEYS, type View } from "../access/views.js";
-import { type Transfers, viewOf } from "../coordinator/index.js";
+import { lockNamed, type Transfers, viewOf } from "../coordinator/index.js";
 import type { RejectedOpen } from "../filenode/files/rejected-opens.js";
+import { supports } from "../state/index.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { toServiceError } from "../wire/grpc-errors.js";
 import type { v1 } from "../wire/index.js";
@@ -16,12 +17,14 @@ import { rewordEvent } from "../wire/reword.js";
 import { closeHandle } from "./close-handle.js";
 import { findLocksAndKeys } from "./find-by-name.js";
 import { transferHarms } from "./harms.js";
-import { changeKeys, listKeys, removeServer } from "./keys.js";
+import { listKeys, removeServer } from "./keys.js";
 import { listFailovers, listHandles, listLocks, listNodes, listOperations, listSessions } from "./lists.js";
 import { explain } from "./explain/index.js";
 import type { LeaderLog } from "./explain/leader-log.js";
 import { changeMembersWithRetries, listMembers, moveLeader } from "./members.js";
-import { getLock, requireLocksByName } from "./named-locks.js";
+import { getLock } from "./named-locks.js";
+import { removeKeys } from "./remove-keys.js";
+import type { Silences } from "./silences.js";
 import { saveSnapshot, type SnapshotParts } from "./snapshot.js";
 import { type EventParts, streamEvents } from "./events.js";
 import { listWaits } from "./waits.js";
@@ -30,6 +33,7 @@ import { listWaits } from "./waits.js";
 export interface AdminParts extends SnapshotParts, EventParts {
   readonly leaders: LeaderLog;
   readonly transfers: Transfers;
+  readonly silences: Silences;
   nodeState(): v1.INodeState;
   /** Opens that this node has rejected because another client has the file. */
   rejectedOpens(): readonly RejectedOpen[];
@@ -67,7 +71,7 @@ export function adminHandlers(parts: AdminParts): UntypedServiceImplementation {
   };
   return {
     GetStatus: unary(async (_request, call) => stateFor(parts.nodeState(), viewFor(call))),
-    ListNodes: unary(read((request, view) => listNodes(replica.state, request, view))),
+    ListNodes: unary(read((request, view) => listNodes(replica.state, request, view, parts.silences))),
     ListSessions: unary(read((request, view) => listSessions(replica.state, request, view))),
     ListHandles: unary(read((request, view) => listHandles(replica.state, request, view, othersFirst))),
     ListLocks: unary(read((request, view) => listLocks(replica.state, request, view, othersFirst))),
@@ -83,25 +87,24 @@ export function adminHandlers(parts: AdminParts): UntypedServiceImplementation {
       }),
     ),
     ListKeys: unary((request: v1.IListKeysRequest, call) =>
-      read((_stale, view) => listKeys(replica.state, request, view, othersFirst))(
-        { stale: request.stale ?? false },
-        call,
-      ),
+      read((_stale, view) => listKeys(replica.state, request, view))({ stale: request.stale ?? false }, call),
     ),
     RemoveServer: unary(async (request: v1.IRemoveServerRequest) => {
       await replica.readBarrier(deadline());
       return removeServer(() => replica.state, request, command);
     }),
-    RemoveKeys: unary(async (removeKeys: v1.IRemoveKeys) =>
-      changeKeys(await latest(), { removeKeys }, command),
-    ),
-    DropIntents: unary(async (dropIntents: v1.IDropIntents) =>
-      changeKeys(await latest(), { dropIntents }, command),
-    ),
+    RemoveKeys: unary((request: v1.IRemoveKeys) => removeKeys(parts, request, world.sleep)),
+    ResumeGrants: unary(async (resumeGrants: v1.IResumeGrants) => {
+      // A member of an earlier version could not apply it, and such a cluster does not wait.
+      if (supports((await latest()).cluster(), "grantWaits")) return command({ resumeGrants });
+      throw new HoldfastError(ErrorCode.NO_CHANGE, "the cluster grants locks and keys already");
+    }),
+    DropIntents: unary((dropIntents: v1.IDropIntents) => command({ dropIntents })),
     ListFailovers: unary(
-      read((request, view) => ({
-        failovers: listFailovers(replica.state, request).failovers?.map(view.failover) ?? [],
-      })),
+      read((request, view) => {
+        const { failovers, outages } = listFailovers(replica.state, request);
+        return { failovers: failovers?.map(view.failover) ?? [], outages: outages ?? [] };
+      }),
     ),
     ListOperations: unary(
       read((request, view) => ({
@@ -120,29 +123,40 @@ export function adminHandlers(parts: AdminParts): UntypedServiceImplementation {
     PauseTakeovers: unary((request: v1.IPauseTakeovers) => command({ pauseTakeovers: request })),
     PlanTransfer: unary(async (request: v1.ITransferRequest, call) => {
       requireShareAccess(call, request.share);
-      const [plan, view] = [await transfers.plan(request), viewFor(call)];
+      const planned = transfers
+        .plan(request)
+        .finally(() => requireKeyAccess(call, "PlanTransfer", request.key));
+      const [plan, view] = [await planned, viewFor(call)];
       return { ...planFor(plan, view), harms: transferHarms(replica.state, request, plan.items ?? [], view) };
     }),
     Transfer: unary((request: v1.ITransferRequest) => transfers.begin(request)),
     FindLocksAndKeys: unary(async ({ text }: v1.IFindRequest, call) => ({
-      ...(await findLocksAndKeys(replica.state, text ?? "", viewFor(call), othersFirst)),
+      ...(await findLocksAndKeys(replica.state, text ?? "", viewFor(call), othersFirst, parts.silences)),
       clusterTimeMs: Math.round(replica.clusterTimeMs()),
     })),
     GetLock: unary(async (request: v1.IGetLockRequest, call) => {
       await replica.readBarrier(deadline());
-      return getLock(replica.state, request, viewFor(call));
+      const refusal = subjectOf(call).lockRefusal(
+        "GetLock",
+        lockNamed(replica.state, request.name ?? "").name,
+      );
+      if (refusal !== null) throw refusal;
+      return getLock(replica.state, request, viewFor(call), parts.silences);
     }),
-    RecallLock: unary(async (recallLock: v1.IRecallLock) => {
-      requireLocksByName(await latest());
-      return command({ recallLock });
-    }),
+    RecallLock: unary((recallLock: v1.IRecallLock) => command({ recallLock })),
     CancelOperation: unary((request: v1.IOperationRequest) => transfers.cancel(request)),
-    CloseHandle: unary((request: v1.IForceClose) => closeHandle(parts, request, world.sleep)),
+    CloseHandle: unary((request: v1.IForceClose) =>
+      latest().then(() => closeHandle(parts, request, world.sleep)),
+    ),
     MoveLeader: unary((request: v1.IMoveLeaderRequest) => {
       parts.leaders.asked(request.to ?? "", request.reason ?? "");
       return moveLeader(replica, request, world, parts.timeoutMs);
     }),
-    Explain: unary((request: v1.IExplainRequest, call) => explained(parts, request, viewFor(call))),
+    Explain: unary((request: v1.IExplainRequest, call) =>
+      explained(parts, request, viewFor(call)).finally(() => {
+        if (request.kind === "key") requireKeyAccess(call, "Explain", request.id);
+      }),
+    ),
     ChangeMembers: unary((request: v1.IChangeMembersRequest) =>
       changeMembersWithRetries(replica, request, world, parts.usedNumbers()),
     ),
@@ -161,6 +175,12 @@ function requireShareAccess(call: object, share: string | null | undefined): voi
   throw new HoldfastError(ErrorCode.ACCESS_DENIED, text, {
     next: "holdfast files ls shows the shares that it may use",
   });
+}
+
+/** Throws for a key of another group's name. That replaces the result of a read, which would tell whether the key exists. */
+function requireKeyAccess(call: object, action: string, key: string | null | undefined): void {
+  const refusal = subjectOf(call).keyRefusal(action, key ?? "");
+  if (refusal !== null) throw refusal;
 }
 
 function stateFor(state: v1.INodeState, view: View): v1.INodeState {

@@ -24,6 +24,7 @@ import { NFS_SYS } from "../wire/caller.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
+import { asSuccessor, type FileGrants, sharesWithout } from "./removed-users.js";
 import { unary } from "./service.js";
 
 /** What the calls about users stand on. */
@@ -35,6 +36,8 @@ export interface UsersAdminParts {
   readonly users: Pick<Users, "inFile" | "members">;
   /** See `unguardedAddress`. */
   readonly unguarded: string | undefined;
+  /** Absent without a configuration file. */
+  fileGrants?(): FileGrants;
 }
 
 /** A user as a change leaves it, and the words of its event. */
@@ -98,8 +101,9 @@ export class UsersAdmin {
     if (!removed) this.checkStorable([user]);
     const ifRevision = replica.state.user(key)?.changedRevision ?? 0;
     const setUser = {
-      user: recordOf(user),
+      user: recordOf(this.stored(user)),
       removed,
+      shares: removed ? this.sharesWithout(user) : [],
       ifRevision,
       what,
       requestedBy: request.requestedBy ?? "",
@@ -121,7 +125,7 @@ export class UsersAdmin {
     this.checkStorable(imported);
     const kept: string[] = [];
     const commands: v1.ICommand[] = [];
-    for (const user of imported.map(recordOf)) {
+    for (const user of imported.map((each) => recordOf(this.stored(each)))) {
       const ifRevision = replica.state.user(user.key ?? "")?.changedRevision ?? 0;
       if (ifRevision !== 0 && !replace) kept.push(user.name ?? "");
       else commands.push({ setUser: { user, ifRevision, what: "imported", requestedBy: requestedBy ?? "" } });
@@ -137,18 +141,22 @@ export class UsersAdmin {
     return record === undefined ? this.parts.users.inFile.get(key) : userOf(record);
   }
 
+  private stored(user: User): User {
+    const { replica, nodeName } = this.parts;
+    if (this.find(plainName(user.name)) !== undefined) return user;
+    return asSuccessor(replica.state, user, this.parts.fileGrants?.(), nodeName);
+  }
+
+  private sharesWithout(user: User): v1.IDefineShare[] {
+    const { replica, users } = this.parts;
+    if (!supports(replica.state.cluster(), "removedUsers")) return [];
+    const others = [...users.members()].filter(({ name }) => plainName(name) !== plainName(user.name));
+    return sharesWithout(replica.state, user, others);
+  }
+
   private checkStorable(users: readonly User[]): void {
-    const cluster = this.parts.replica.state.cluster();
-    for (const { name, principal, ids, groups = [] } of users) {
-      if (principal === NFS_SYS)
-        throw invalid(`the principal ${NFS_SYS} is reserved for NFS clients`, "choose another");
-      if ((ids !== undefined || groups.some(({ gid }) => gid !== undefined)) && !supports(cluster, "userIds"))
-        throw new HoldfastError(
-          ErrorCode.NOT_SUPPORTED,
-          `a member runs a version that cannot store the uid or gids of ${name}`,
-          { next: "holdfast status -o wide shows which; upgrade it" },
-        );
-    }
+    if (users.some(({ principal }) => principal === NFS_SYS))
+      throw invalid(`the principal ${NFS_SYS} is reserved for NFS clients`, "choose another");
   }
 
   private checkGuarded(): void {

@@ -1,3 +1,4 @@
+import type { Metadata } from "@grpc/grpc-js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
 import { type AdminCalls, AdminEndpoint } from "./endpoint.js";
@@ -6,11 +7,13 @@ import { type AdminCalls, AdminEndpoint } from "./endpoint.js";
 export interface AskedCluster {
   readonly endpoints: readonly string[];
   readonly timeoutMs: number;
+  /** Goes with each call. A console proves with it for which user it asks. */
+  readonly metadata?: Metadata | undefined;
 }
 
 /** The same cluster, for a question that need not wait so long. */
-export function within({ endpoints, timeoutMs }: AskedCluster, mostMs: number): AskedCluster {
-  return { endpoints, timeoutMs: Math.min(timeoutMs, mostMs) };
+export function within({ endpoints, timeoutMs, metadata }: AskedCluster, mostMs: number): AskedCluster {
+  return { endpoints, metadata, timeoutMs: Math.min(timeoutMs, mostMs) };
 }
 
 /** Longest wait for a connection before the next endpoint is tried beside it. */
@@ -23,11 +26,11 @@ export type Response<T> =
 
 /** Asks every endpoint at once; each has a row in the response, those that do not answer too. */
 export function askEach<M extends keyof AdminCalls>(
-  { endpoints, timeoutMs }: AskedCluster,
+  { endpoints, timeoutMs, metadata }: AskedCluster,
   method: M,
   request: AdminCalls[M][0] = {},
 ): Promise<Response<AdminCalls[M][1]>[]> {
-  return responsesOf(endpoints, (address) => askOne(address, method, request, timeoutMs));
+  return responsesOf(endpoints, (address) => askOne(address, method, request, timeoutMs, metadata));
 }
 
 /** Asks one node, over a connection of its own. */
@@ -36,8 +39,9 @@ export function askOne<M extends keyof AdminCalls>(
   method: M,
   request: AdminCalls[M][0],
   timeoutMs: number,
+  metadata?: Metadata,
 ): Promise<AdminCalls[M][1]> {
-  const endpoint = new AdminEndpoint(address);
+  const endpoint = new AdminEndpoint(address, metadata);
   return endpoint.call(method, request, timeoutMs).finally(() => endpoint.close());
 }
 
@@ -137,7 +141,7 @@ export async function askAny<M extends keyof AdminCalls>(
 
 /** The same, with the endpoint that has responded. */
 export function askFirst<M extends keyof AdminCalls>(
-  { endpoints, timeoutMs }: AskedCluster,
+  { endpoints, timeoutMs, metadata }: AskedCluster,
   method: M,
   request: AdminCalls[M][0],
 ): Promise<{ readonly address: string; readonly value: AdminCalls[M][1] }> {
@@ -158,7 +162,7 @@ export function askFirst<M extends keyof AdminCalls>(
       if (address === undefined) return;
       next += 1;
       timer = setTimeout(start, STAGGER_MS);
-      const endpoint = new AdminEndpoint(address);
+      const endpoint = new AdminEndpoint(address, metadata);
       open.push(endpoint);
       endpoint.call(method, request, timeoutMs).then(
         (value) => finish(() => resolve({ address, value })),
@@ -209,7 +213,7 @@ const CONNECT_MS = 1_000;
  * followed to it, whether it was given as an endpoint or not.
  */
 export async function askInTurn<M extends keyof AdminCalls>(
-  { endpoints, timeoutMs }: AskedCluster,
+  { endpoints, timeoutMs, metadata }: AskedCluster,
   method: M,
   request: AdminCalls[M][0],
   repeatAfterMs?: number,
@@ -220,7 +224,7 @@ export async function askInTurn<M extends keyof AdminCalls>(
   const deadline = Date.now() + timeoutMs;
   let queue = [...endpoints];
   for (let address = queue.shift(); address !== undefined; address = queue.shift()) {
-    const endpoint = new AdminEndpoint(address);
+    const endpoint = new AdminEndpoint(address, metadata);
     const leftMs = Math.max(1, deadline - Date.now());
     const shareMs = queue.length === 0 ? leftMs : leftMs / (queue.length + 1);
     const timeoutMs =

@@ -1,5 +1,11 @@
-import { type Client, type ClientReadableStream, connectivityState, type ServiceError } from "@grpc/grpc-js";
-import { clientSecurity } from "../client/grpc-network.js";
+import {
+  type Client,
+  type ClientReadableStream,
+  connectivityState,
+  Metadata,
+  type ServiceError,
+} from "@grpc/grpc-js";
+import { clientSecurity } from "../client/connection/grpc-network.js";
 import type { ClientTls } from "../client/index.js";
 import { type ChannelSecurity, openChannel, OTHER_CA, securityProblem } from "../wire/channels.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
@@ -22,6 +28,7 @@ export interface AdminCalls {
   RemoveKeys: [v1.IRemoveKeys, Decoded<v1.ICommandResult>];
   FindLocksAndKeys: [v1.IFindRequest, Decoded<v1.IFindReply>];
   GetLock: [v1.IGetLockRequest, Decoded<v1.INamedLockState>];
+  ResumeGrants: [v1.IResumeGrants, Decoded<v1.ICommandResult>];
   RecallLock: [v1.IRecallLock, Decoded<v1.ICommandResult>];
   DropIntents: [v1.IDropIntents, Decoded<v1.ICommandResult>];
   ListFailovers: [v1.IListRecordsRequest, Decoded<v1.IListFailoversReply>];
@@ -75,7 +82,10 @@ export class AdminEndpoint {
   /** There has been a connection, so a call may have left. */
   private connected = false;
 
-  constructor(readonly address: string) {
+  constructor(
+    readonly address: string,
+    private readonly metadata = new Metadata(),
+  ) {
     const longest = limits.messageBytesMax + 65_536;
     this.client = openChannel(address, security, { "grpc.max_receive_message_length": longest });
     this.watch();
@@ -124,6 +134,7 @@ export class AdminEndpoint {
         definition.requestSerialize,
         definition.responseDeserialize,
         request,
+        this.metadata,
         { deadline: Date.now() + timeoutMs },
         (error: ServiceError | null, response?: object) => {
           clearTimeout(timer);

@@ -9,6 +9,12 @@ export function pauseText({ keys, pauseMs }: FailoverRow): string {
   return keys > 0 && pauseMs === 0 ? "-" : fineDuration(pauseMs);
 }
 
+/** When the quorum was lost, and when it was back. */
+export function outageRow(record: Decoded<v1.IFailoverRecord>) {
+  const { id, when, pauseMs, cause } = failoverRow(record);
+  return { id, when, until: new Date(Date.parse(when) + pauseMs).toISOString(), pauseMs, cause };
+}
+
 /** A record as `holdfast failovers` and the console show it; keys are those of the JSON. */
 export function failoverRow(record: Decoded<v1.IFailoverRecord>) {
   const ms = (us: number | null | undefined) => num(us) / 1_000;

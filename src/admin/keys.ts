@@ -23,5 +23,8 @@ export function keyRow(
     state: isOwned ? "owned" : "orphaned",
     expiresInMs: endMs === Infinity ? null : Math.max(0, endMs - page.clusterTimeMs),
     changedRevision: key.changedRevision,
+    bytes: key.stateBytes + key.entryBytes,
+    entryCount: key.entryCount,
+    alarmMs: key.alarmMs || null,
   };
 }

@@ -20,6 +20,8 @@ interface ShareChange {
   readonly name: string;
   /** Only the fields that change; null restores a default. */
   readonly settings: Readonly<Record<string, unknown>>;
+  /** The `version` of the share on which the change is based. */
+  readonly ifVersion?: string;
   /** By field: the flag, or the label in a form, that an error is to name. */
   readonly labels?: Readonly<Record<string, string>>;
 }
@@ -69,15 +71,15 @@ function yamlOf(text: string, label: string): unknown {
   }
 }
 
-/** What a user's removal would end: a sentence for each export that acts as the user, and each share that names the user. */
+/** What a user's removal would end, or what a new user would get: a sentence for each export that acts as the user, and each share that names the user. */
 export async function dependentsOf(cluster: AskedCluster, user: string): Promise<string[]> {
   const [{ shares }, { users }] = await Promise.all([
     askAny(cluster, "ListShares", { stale: false }),
     askAny(cluster, "ListUsers", { id: user, stale: false }),
   ]);
-  const [found] = users;
-  if (found === undefined) return [];
   const plain = (text: string) => text.normalize("NFC").toLowerCase();
+  const [found = { name: user, principal: `user:${plain(user)}` }] = users;
+  const loses = users.length > 0 ? ", and lose the share" : "";
   return shares.flatMap(({ name, settings }) => {
     const share = JSON.parse(settings) as { nfs?: ExportEntry[]; users?: string[]; writers?: string[] };
     const networks = (share.nfs ?? []).flatMap(({ from, as = "" }) =>
@@ -85,9 +87,7 @@ export async function dependentsOf(cluster: AskedCluster, user: string): Promise
     );
     const lists = (["users", "writers"] as const).filter((list) => share[list]?.includes(found.principal));
     return [
-      ...(networks.length > 0
-        ? [`NFS clients in ${networks.join(", ")} act as ${found.name}, and lose the share`]
-        : []),
+      ...(networks.length > 0 ? [`NFS clients in ${networks.join(", ")} act as ${found.name}${loses}`] : []),
       ...(lists.length > 0 ? [`${found.name} is among its ${lists.join(" and ")}`] : []),
     ].map((text) => `share ${name}: ${text}`);
   });
@@ -96,12 +96,12 @@ export async function dependentsOf(cluster: AskedCluster, user: string): Promise
 /** Which clients a change would take which open files from. Throws if the change would be rejected. */
 export async function harmsOfShareChange(
   cluster: AskedCluster,
-  { action, name, settings, labels = {} }: ShareChange,
+  { action, name, settings, labels = {}, ifVersion = "" }: ShareChange,
 ): Promise<string[]> {
   if (action === "add") return [];
   const request = { name, action, settings: JSON.stringify(settings), checkOnly: true, listHarms: true };
   try {
-    return (await askAny(cluster, "ChangeShare", request)).harms;
+    return (await askAny(cluster, "ChangeShare", { ...request, ifVersion })).harms;
   } catch (error) {
     throw labelled(HoldfastError.from(error), labels);
   }
@@ -110,7 +110,7 @@ export async function harmsOfShareChange(
 /** Every node that responds must accept the change before it is made. Returns the nodes that have not followed after `waitMs`. */
 export async function applyShareChange(
   given: AskedCluster,
-  { action, name, settings, labels = {} }: ShareChange,
+  { action, name, settings, labels = {}, ifVersion = "" }: ShareChange,
   warn: (warning: string) => void,
   waitMs: number,
 ): Promise<string[]> {
@@ -118,12 +118,12 @@ export async function applyShareChange(
   const rows = await collectStatus(given);
   const running = rows.flatMap(({ error, address }) => (error === null ? [address] : []));
   const silent = rows.flatMap(({ error, node }) => (error !== null && node !== "" ? [node] : []));
-  const cluster = { timeoutMs: given.timeoutMs, endpoints: running.length > 0 ? running : given.endpoints };
+  const cluster = { ...given, endpoints: running.length > 0 ? running : given.endpoints };
   // A share that one node cannot serve must still be removable.
   if (action !== "remove" && running.length > 0)
     for (const response of await askEach(cluster, "ChangeShare", { ...request, checkOnly: true }))
       if ("error" in response) throw labelled(response.error, labels);
-  const { warnings } = await askInTurn(cluster, "ChangeShare", request);
+  const { warnings } = await askInTurn(cluster, "ChangeShare", { ...request, ifVersion });
   for (const warning of warnings) warn(warning);
   if (silent.length > 0) warn(`not checked at ${silent.join(", ")}, which will apply the change later`);
   return action === "set" ? [] : untilApplied(cluster, request.name, action, warn, waitMs);

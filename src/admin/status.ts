@@ -67,12 +67,13 @@ export function statusRow(response: Response<v1.INodeState> & { readonly name: s
     /** Until its certificate ends; null without TLS. */
     certificateDaysLeft: state.certificateDaysLeft || null,
     /** The health of each share's storage on that host. */
-    shares: (state.shares ?? []).map(({ name, path, health, problem, nfs }) => ({
+    shares: (state.shares ?? []).map(({ name, path, health, problem, nfs, encrypt }) => ({
       name: name ?? "",
       path: path ?? "",
       health: health ?? "",
       problem: problem ?? "",
       nfs: nfs ?? false,
+      ...(encrypt && { encrypt }),
     })),
     smbAddress: state.smbAddress ?? "",
     nfsAddress: state.nfsAddress ?? "",

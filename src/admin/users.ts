@@ -26,7 +26,13 @@ export function newToken(): string {
 export async function nodeWithUserInFile(cluster: AskedCluster, user: string): Promise<string | undefined> {
   const responses = await askAllNodes(cluster, async (address) => {
     const { name } = await askOne(address, "GetStatus", {}, Math.min(cluster.timeoutMs, STATUS_MS));
-    const { users } = await askOne(address, "ListUsers", { id: user, stale: true }, cluster.timeoutMs);
+    const { users } = await askOne(
+      address,
+      "ListUsers",
+      { id: user, stale: true },
+      cluster.timeoutMs,
+      cluster.metadata,
+    );
     return { name, inFile: users.some(({ inFile }) => inFile) };
   });
   return responses.find((response) => "value" in response && response.value.inFile)?.name;

@@ -1,5 +1,5 @@
 import { Metadata } from "@grpc/grpc-js";
-import { clientSecurity, GrpcClientNetwork } from "../client/grpc-network.js";
+import { clientSecurity, GrpcClientNetwork } from "../client/connection/grpc-network.js";
 import {
   type ClientOptions,
   connect,

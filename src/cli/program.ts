@@ -18,6 +18,7 @@ import { addMembers } from "./program/members.js";
 import { addProcesses } from "./program/processes.js";
 import { addDomain } from "./program/domain.js";
 import { guardRepeats } from "./program/repeats.js";
+import { addRun } from "./program/run.js";
 import { addShares } from "./program/shares.js";
 import { addUsers } from "./program/users.js";
 import { usageError } from "./usage-error.js";
@@ -68,6 +69,7 @@ export function buildProgram(): Command {
   addImport(program);
   addDomain(program);
   addLock(program);
+  addRun(program);
   addSchedule(program);
   addMoves(program);
   addOperations(program);

@@ -4,24 +4,24 @@ import { copyOf } from "../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { FENCE_INSTANCE } from "../wire/named-locks.js";
-import { Access, type AccessOption, accessBits, type DispositionOption, dispositionOf } from "./access.js";
-import { type KindOption, kindOf } from "./access.js";
-import { checkOptionalBytes, checkOptions } from "./arguments.js";
-import { type CallOptions, callOptions } from "./call.js";
-import type { ConnectionState } from "./connection-table.js";
-import type { Source } from "./content-source.js";
-import type { SessionEngine } from "./engine.js";
-import type { SessionEvents } from "./events.js";
-import { basicInfoOf, type FileAttributes, Handle } from "./handle.js";
-import { HandleState } from "./handle-state.js";
-import { listEntries } from "./listing.js";
-import type { LockHolder, ObserveOptions } from "./lock-observers.js";
-import { type GrantedLock, type NamedLockOptions, NamedLocks } from "./named-lock.js";
-import { type DirectoryOptions, makeFilledDirectory, type NewFile } from "./new-directory.js";
-import type { Outcome } from "./outcomes.js";
-import { parsePath, pathInShare } from "./paths.js";
-import { readContent, type ReadContentOptions, readTogether, type SmallFile } from "./read-content.js";
-import { writeContent, type WriteContentOptions } from "./write-content.js";
+import { type AccessOption, accessBits, type DispositionOption, dispositionOf } from "./files/access.js";
+import { type KindOption, kindOf } from "./files/access.js";
+import { checkOptionalBytes, checkOptions } from "./connection/arguments.js";
+import { type CallOptions, callOptions } from "./connection/call.js";
+import type { ConnectionState } from "./connection/connection-table.js";
+import type { Source } from "./files/content-source.js";
+import type { SessionEngine } from "./files/engine.js";
+import type { SessionEvents } from "./connection/events.js";
+import { basicInfoOf, requireSetsReadOnly, type FileAttributes, Handle } from "./files/handle.js";
+import { HandleState } from "./files/handle-state.js";
+import { listEntries } from "./files/listing.js";
+import type { LockHolder, ObserveOptions } from "./locks/lock-observers.js";
+import { type CheckedLock, type NamedLockOptions, NamedLocks } from "./locks/named-lock.js";
+import { type DirectoryOptions, makeFilledDirectory, type NewFile } from "./files/new-directory.js";
+import type { Outcome } from "./connection/outcomes.js";
+import { parsePath, pathInShare } from "./files/paths.js";
+import { readContent, type ReadContentOptions, readTogether, type SmallFile } from "./files/read-content.js";
+import { writeContent, type WriteContentOptions } from "./files/write-content.js";
 
 /** How to open a file; everything has a default. */
 export interface OpenOptions extends CallOptions {
@@ -136,12 +136,12 @@ export class Session {
   }
 
   /** Waits for the lock of this name, first come, first served. "share:/path" names the first byte of that file instead. */
-  async lock(name: string, options: NamedLockOptions = {}): Promise<GrantedLock> {
-    return (await this.#locks.take(name, options, true)) as GrantedLock;
+  async lock(name: string, options: NamedLockOptions = {}): Promise<CheckedLock> {
+    return (await this.#locks.take(name, options, true)) as CheckedLock;
   }
 
   /** Takes the lock of this name if it is free now; null if another client holds it or waits for it. */
-  tryLock(name: string, options: NamedLockOptions = {}): Promise<GrantedLock | null> {
+  tryLock(name: string, options: NamedLockOptions = {}): Promise<CheckedLock | null> {
     return this.#locks.take(name, options, false);
   }
 
@@ -288,23 +288,10 @@ export class Session {
     await this.#call({ rename }, true, options);
   }
 
-  /** Sets attributes of a file, a read-only one included. From cluster version 14 on that is one step. */
+  /** Sets attributes of a file, a read-only one included, in one step. */
   async setAttributes(file: string, attributes: FileAttributes, options: CallOptions = {}): Promise<void> {
-    if (this.#engine.info?.setsReadOnly)
-      return void (await this.#call(
-        { setInfo: { ...parsePath(file), basic: basicInfoOf(attributes) } },
-        true,
-        options,
-      ));
-    const handle = await this.open(file, {
-      ...options,
-      access: Access.WRITE_ATTRIBUTES | Access.READ_ATTRIBUTES,
-    });
-    try {
-      await handle.setAttributes(attributes, options);
-    } finally {
-      await handle.close(options);
-    }
+    requireSetsReadOnly(this.#engine.info);
+    await this.#call({ setInfo: { ...parsePath(file), basic: basicInfoOf(attributes) } }, true, options);
   }
 
   /** The content of a file, piece by piece, read ahead while pieces are consumed. */

@@ -1,6 +1,5 @@
 /** The audit log names an operator's action by its request. The page names it as the commands and the buttons do. */
 import type { AuditEntry } from "../runtime/audit.js";
-import { formSettings } from "./shares.js";
 
 /** The console's line follows that of its request by at most this. */
 const SAME_ACTION_MS = 10_000;
@@ -25,56 +24,17 @@ export function withActionNamed<Entry extends AuditEntry>(entry: Entry): Entry {
   return entry.action === "Transfer" && drain ? named("drain") : entry;
 }
 
-/** Leaves out the request by which a node has carried out a change of its console: the console's line names the person. */
-export function withoutEchoes<Entry extends AuditEntry & { readonly atMs: number }>(
-  newestFirst: readonly Entry[],
-): Entry[] {
-  const echoes = new Set<Entry>();
-  for (const change of newestFirst) {
-    if (change.protocol !== "console" || change.action !== "change") continue;
-    // A change that was only checked has sent no such request.
-    if (change.details?.["checkOnly"]) continue;
-    const { target = "" } = change.details ?? {};
-    const distanceMs = ({ atMs }: Entry) => Math.abs(change.atMs - atMs);
-    const candidates = newestFirst.filter((each) => {
-      const {
-        checkOnly,
-        requestedBy = change.user,
-        name,
-        node,
-        to,
-        key,
-        sessionId,
-        handleId,
-      } = each.details ?? {};
-      return (
-        each.protocol === "grpc" &&
-        !echoes.has(each) &&
-        !checkOnly &&
-        requestedBy === change.user &&
-        each.result === change.result &&
-        distanceMs(each) < SAME_ACTION_MS &&
-        agreeOnShare(change, each) &&
-        [name, node, to, key, sessionId, handleId].includes(target)
-      );
-    });
-    const [echo] = candidates.sort((a, b) => distanceMs(a) - distanceMs(b));
-    if (echo !== undefined) echoes.add(echo);
-  }
-  return newestFirst.filter((each) => !echoes.has(each));
-}
+/** What a file node notes of an upload. */
+const OF_A_WRITE = ["create", "overwrite", "open-write"];
 
-/** The request for a share's change names no person, so only its content tells it from that of a command. */
-function agreeOnShare(change: AuditEntry, request: AuditEntry): boolean {
-  const { kind = "", settings = "" } = change.details ?? {};
-  if (request.action !== "ChangeShare") return !kind.startsWith("share ");
-  try {
-    return (
-      kind === `share ${request.details?.["action"]}` &&
-      JSON.stringify(formSettings(settings)) === request.details?.["settings"]
-    );
-  } catch {
-    // The console has rejected these settings itself, or the log has cut them.
-    return false;
-  }
+/** Leaves out a file node's line for a call that the console has noted too, with the browser's address. */
+export function withoutEchoes<Entry extends AuditEntry & { readonly atMs: number }>(
+  entries: readonly Entry[],
+): Entry[] {
+  const own = entries.filter(({ protocol, path }) => protocol === "console" && path !== undefined);
+  const isEchoOf = (echo: Entry, line: Entry) =>
+    (["user", "share", "path", "result"] as const).every((field) => echo[field] === line[field]) &&
+    (echo.action === line.action || (line.action === "write" && OF_A_WRITE.includes(echo.action))) &&
+    Math.abs(line.atMs - echo.atMs) < SAME_ACTION_MS;
+  return entries.filter((each) => each.protocol !== "grpc" || !own.some((line) => isEchoOf(each, line)));
 }

@@ -3,7 +3,9 @@ import type { v1 } from "../wire/index.js";
 import { clientOf } from "../wire/handle-user.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { type AskedCluster, askAny, askInTurn, REPEAT_AFTER_MS } from "../admin/ask.js";
-import { count, duration, hex } from "../wire/format.js";
+import { count, duration } from "../wire/format.js";
+import { close, closePlan } from "./closing.js";
+import { type Draft, requireConfirmed } from "./confirmation.js";
 import { list } from "./headline.js";
 import { keyPlan, lockPlan, transferLock } from "./locks-and-keys.js";
 import type { Change, Plan } from "./picture.js";
@@ -11,28 +13,51 @@ import type { Change, Plan } from "./picture.js";
 const FILES_NAMED = 3;
 
 /** What a change would do now. */
-export function plan(context: AskedCluster, change: Change): Promise<Plan> {
-  return CHANGES[kindOf(change)].plan(context, change);
+export async function plan(context: AskedCluster, kind: string, target: string): Promise<Draft<Plan>> {
+  const made = await CHANGES[kindOf(kind)].plan(context, target);
+  return { ...made, blockers: blockersOnce(made.blockers ?? []) };
 }
 
 /**
- * Does it, if the world is still the one that the plan was made for; `person` stands in the record. Resolves with what the
- * audit log is to name besides the target.
+ * Does it, if it still does what the dialog has shown; `person` stands in the record. Resolves with what the audit log is to
+ * name besides the target.
  */
 export async function carryOut(context: AskedCluster, change: Change, person: string): Promise<Details> {
-  return (await CHANGES[kindOf(change)].run(context, change, person)) ?? {};
+  const present = await plan(context, change.kind, change.target);
+  requireConfirmed(change.hash, present);
+  const reason = change.reason.trim();
+  if (present.needsReason && reason === "")
+    throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, "this needs a reason", { next: "type one" });
+  const confirmed = { ...change, reason, state: present.state };
+  return (await CHANGES[change.kind].run(context, confirmed, person)) ?? {};
+}
+
+/** A plan has a blocker for each session, and a node may have thousands. */
+export function blockersOnce(blockers: readonly string[]): string[] {
+  const alike = new Map<string, { first: string; times: number }>();
+  for (const first of blockers) {
+    const key = first.replace(/^session \d+/, "");
+    const known = alike.get(key) ?? { first, times: 0 };
+    alike.set(key, { ...known, times: known.times + 1 });
+  }
+  return [...alike.values()].map(({ first, times }) =>
+    times === 1 ? first : `${first}, and the same for ${count(times - 1, "more session")}`,
+  );
 }
 
 type Details = Readonly<Record<string, string>>;
 
+/** A change with the `state` of the plan that was confirmed. */
+export type Confirmed = Change & { readonly state: string };
+
 interface Kind {
-  plan(context: AskedCluster, change: Change): Promise<Plan>;
-  run(context: AskedCluster, change: Change, requestedBy: string): Promise<Details | void>;
+  plan(context: AskedCluster, target: string): Promise<Draft<Plan>>;
+  run(context: AskedCluster, change: Confirmed, requestedBy: string): Promise<Details | void>;
 }
 
 const CHANGES: Record<Change["kind"], Kind> = {
   move: {
-    async plan(context, { target }) {
+    async plan(context, target) {
       const made = await askAny(context, "PlanTransfer", moveOf(target));
       const [item] = made.items;
       const { handles, sessions } = await askAny(context, "ListHandles", {
@@ -58,13 +83,13 @@ const CHANGES: Record<Change["kind"], Kind> = {
         harms: made.harms,
         button: `Move it to ${item?.to ?? "another node"}`,
         done: `The session of ${client} is being moved to ${item?.to}.`,
-        hash: made.hash,
+        state: made.hash,
       };
     },
     run: transfer(moveOf),
   },
   drain: {
-    async plan(context, { target }) {
+    async plan(context, target) {
       const made = await askAny(context, "PlanTransfer", drainOf(target));
       const items = made.items;
       const { nodes, extras } = await askAny(context, "ListNodes", { id: target });
@@ -88,19 +113,18 @@ const CHANGES: Record<Change["kind"], Kind> = {
         harms: made.harms,
         button: items.length === 0 ? `Drain ${target}` : `Move ${count(items.length, "session")}`,
         done: `The drain of ${target} has begun.`,
-        hash: made.hash,
+        state: made.hash,
       };
     },
     run: transfer(drainOf),
   },
   "take-back": {
-    plan: async (_context, { target }) => ({
+    plan: async (_context, target) => ({
       title: `Uncordon ${target}?`,
       facts: [["Afterwards", `${target} gets new sessions again; moved sessions do not move back`]],
-      blockers: [],
       button: `Uncordon ${target}`,
       done: `${target} is uncordoned.`,
-      hash: "",
+      state: "",
     }),
     async run(context, { target, reason }, requestedBy) {
       const request = { node: target, cordoned: false, draining: false, reason, requestedBy };
@@ -109,63 +133,38 @@ const CHANGES: Record<Change["kind"], Kind> = {
     },
   },
   lead: {
-    plan: async (_context, { target }) => ({
+    plan: async (_context, target) => ({
       title: `Make ${target} the leader?`,
       facts: [
         ["Changes", "the Raft leader"],
         ["Sessions", "stay where they are"],
       ],
-      blockers: [],
       button: `Make ${target} the leader`,
       done: `${target} is the leader.`,
-      hash: "",
+      state: "",
     }),
     run: async (context, { target, reason }) =>
       void (await askInTurn(context, "MoveLeader", { to: target, reason })),
   },
-  close: {
-    async plan(context, { target }) {
-      const { handles, sessions } = await askAny(context, "ListHandles", { id: target });
-      const [handle] = handles;
-      if (handle === undefined)
-        throw new HoldfastError(ErrorCode.UNKNOWN_HANDLE, "the file is already closed", {
-          next: "close this dialog",
-        });
-      const session = sessions.find(({ id }) => id === handle.sessionId);
-      const locks = handle.locks.length;
-      return {
-        title: `Close this file of ${clientOf(handle, session)}?`,
-        facts: [
-          ["File", `${handle.share}:/${handle.path}`],
-          ["Node", session?.owner ?? ""],
-          ["Releases", locks === 0 ? "no locks" : count(locks, "lock")],
-          ["The client", "gets an error at its next call, and may lose unsaved data"],
-        ],
-        blockers: [],
-        button: "Close the file",
-        done: "The file is closed.",
-        hash: hex(handle.id),
-      };
-    },
-    async run(context, { target, reason }, requestedBy) {
-      const handleId = Buffer.from(target, "hex");
-      const request = { handleId, reason, requestedBy };
-      const result = await askInTurn(context, "CloseHandle", request);
-      if (result.error) throw HoldfastError.fromDetail(result.error);
-      const { handle } = result;
-      return handle ? { file: `${handle.share}:/${handle.path}`, of: handle.principal } : {};
-    },
-  },
+  close: closing(false),
+  "close-now": closing(true),
   "transfer-key": keyTransfer(false),
   "force-key": keyTransfer(true),
   "transfer-lock": lockTransfer(false),
   "force-lock": lockTransfer(true),
 };
 
+function closing(now: boolean): Kind {
+  return {
+    plan: (context, target) => closePlan(context, target, now),
+    run: close,
+  };
+}
+
 function keyTransfer(force: boolean): Kind {
   const of = (key: string) => ({ key, force });
   return {
-    plan: async (context, { target }) =>
+    plan: async (context, target) =>
       keyPlan(target, force, await askAny(context, "PlanTransfer", of(target))),
     run: transfer(of),
   };
@@ -173,12 +172,16 @@ function keyTransfer(force: boolean): Kind {
 
 function lockTransfer(force: boolean): Kind {
   return {
-    plan: (context, { target }) => lockPlan(context, target, force),
+    plan: (context, target) => lockPlan(context, target, force),
     run: (context, change, requestedBy) => transferLock(context, change, force, requestedBy),
   };
 }
 
-function serverDrain(server: string, keys: number, { blockers, hash }: Decoded<v1.ITransferPlan>): Plan {
+function serverDrain(
+  server: string,
+  keys: number,
+  { blockers, hash }: Decoded<v1.ITransferPlan>,
+): Draft<Plan> {
   return {
     title: `Drain ${server}?`,
     facts: [
@@ -191,12 +194,12 @@ function serverDrain(server: string, keys: number, { blockers, hash }: Decoded<v
     blockers,
     button: keys === 0 ? `Drain ${server}` : `Move ${count(keys, "key")}`,
     done: `The drain of ${server} has begun.`,
-    hash,
+    state: hash,
   };
 }
 
-function kindOf({ kind }: Change): Change["kind"] {
-  if (Object.hasOwn(CHANGES, kind)) return kind;
+function kindOf(kind: string): Change["kind"] {
+  if (Object.hasOwn(CHANGES, kind)) return kind as Change["kind"];
   throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, "there is no such change");
 }
 
@@ -209,8 +212,8 @@ function moveOf(session: string): v1.ITransferRequest {
 }
 
 function transfer(of: (target: string) => v1.ITransferRequest): Kind["run"] {
-  return async (context, { target, reason, hash, id }, requestedBy) => {
-    const request = { ...of(target), planHash: hash, reason, requestedBy, operationId: id };
+  return async (context, { target, reason, state, id }, requestedBy) => {
+    const request = { ...of(target), planHash: state, reason, requestedBy, operationId: id };
     await askInTurn(context, "Transfer", request, REPEAT_AFTER_MS);
   };
 }

@@ -11,9 +11,9 @@ import type { StatusRow } from "../admin/status.js";
 import { heldBy, virtualIpOf } from "../admin/virtual-ip.js";
 import { headlineOf } from "./headline.js";
 import { HOUR_MS, LANE_KINDS, lanes } from "./lanes.js";
-import { LOCK_RECALLED, lockTransfers, moveView } from "./moves.js";
+import { LOCK_KINDS, lockTransfers, moveView, outageView } from "./moves.js";
 import type { NodeView, Picture, Unfinished, WaitView } from "./picture.js";
-import { serverViews } from "./servers.js";
+import { groupViews } from "./servers.js";
 import { shareViews } from "./shares.js";
 
 const MOVES_SHOWN = 8;
@@ -39,6 +39,8 @@ export class Collector {
   private changes = 0;
   private forbidden = "";
   private hasFiles = true;
+  /** The address of the leader in the latest picture. */
+  private leader = "";
   /** The earliest beginning that is known of each wait. A node knows none of some, and loses others with a failover. */
   private readonly waitingSince = new Map<string, number>();
   /** Of the operations whose moves are shown, by id. */
@@ -51,15 +53,25 @@ export class Collector {
     this.changes += 1;
   }
 
+  /** The cluster with its leader as the first to be asked: only that knows which holders are silent. */
+  leaderFirst(): AskedCluster {
+    const { endpoints, timeoutMs } = this.context;
+    return {
+      endpoints: this.leader === "" ? endpoints : [...new Set([this.leader, ...endpoints])],
+      timeoutMs,
+    };
+  }
+
   async picture(): Promise<Picture> {
     const { context } = this;
     const health = await clusterHealth(context, MINORITY_MS);
     const { rows: responses, quorum, conditions } = health;
     const rows = responses.filter(({ node }) => node !== "");
     const reachable = rows.filter(({ error }) => error === null).map(({ address }) => address);
+    this.leader = rows.find(({ role, error }) => role === "leader" && error === null)?.address ?? "";
     const asked = within({ ...context, endpoints: reachable }, RESPONSE_TIMEOUT_MS);
     const ask = { stale: true };
-    const none = { nodes: [], failovers: [] };
+    const none = { nodes: [], failovers: [], outages: [] };
     const [listed, failovers, waits] = await Promise.all([
       reachable.length === 0 ? none : askAny(asked, "ListNodes", ask).catch(() => none),
       reachable.length === 0 ? none : askAny(asked, "ListFailovers", ask).catch(() => none),
@@ -70,7 +82,11 @@ export class Collector {
     const records = [...failovers.failovers].reverse();
     const nowMs = Date.now();
     const recent = records.filter(({ wallTime }) => nowMs - Date.parse(wallTime) < HOUR_MS);
-    const servers = serverViews(listed);
+    const groups = groupViews(listed, records);
+    const servers = groups.flatMap((group) => group.servers);
+    const outages = failovers.outages
+      .map(outageView)
+      .filter(({ atMs, pauseMs }) => nowMs - atMs - pauseMs < HOUR_MS);
     const shown = recent.slice(0, MOVES_SHOWN);
     await this.readOutcomes(
       asked,
@@ -121,13 +137,17 @@ export class Collector {
       sharesDigest: [...new Set(rows.map(({ sharesDigest }) => sharesDigest))].join(),
       domains: rows.flatMap(({ node, domain }) => (domain === null ? [] : [{ node, ...domain }])),
       waits,
-      moves: [...moves, ...lockTransfers(this.events).filter(({ atMs }) => nowMs - atMs < HOUR_MS)]
+      moves: [
+        ...moves,
+        ...outages,
+        ...lockTransfers(this.events).filter(({ atMs }) => nowMs - atMs < HOUR_MS),
+      ]
         .sort((a, b) => b.atMs - a.atMs)
         .slice(0, MOVES_SHOWN),
-      servers,
+      groups,
       lanes: lanes(
         nodes.map(({ name, state, leads, upMs }) => ({ name, up: state !== "down", leads, upMs })),
-        this.events.filter(({ kind }) => kind !== LOCK_RECALLED),
+        this.events.filter(({ kind }) => !LOCK_KINDS.includes(kind)),
         nowMs,
       ),
       quorum,
@@ -150,7 +170,7 @@ export class Collector {
     this.outcomes = outcomes;
   }
 
-  /** By a transfer of nothing: nodes of every version reject it, and look first at who asks. */
+  /** Finds out whether the caller is an operator. It sends an empty transfer, since every version checks the caller first. */
   private async readRights(asked: AskedCluster): Promise<void> {
     if (asked.endpoints.length === 0) return;
     await askAny(asked, "Transfer", {}).catch((error: unknown) => {
@@ -187,7 +207,7 @@ export class Collector {
   ): Promise<void> {
     const present = `${lastMove} ${this.changes} ${nodes.map(({ name, state, leads }) => `${name}${state}${leads}`).join()}`;
     if (present === this.eventsFor && nowMs - this.eventsAtMs < EVENTS_EVERY_MS) return;
-    const told = await eventsOfAll(asked, { kinds: [...LANE_KINDS, LOCK_RECALLED], limit: EVENTS_MAX });
+    const told = await eventsOfAll(asked, { kinds: [...LANE_KINDS, ...LOCK_KINDS], limit: EVENTS_MAX });
     this.events = merge(told.flatMap((each) => ("value" in each ? [each.value.rows] : [])));
     this.eventsFor = present;
     this.eventsAtMs = nowMs;

@@ -2,7 +2,7 @@ import { AceFlag, Control, decodeDescriptor } from "../acl/descriptor.js";
 import { formatRights } from "../acl/rights.js";
 import { scopeOf } from "../acl/scope.js";
 import type { Session } from "../client/index.js";
-import { parsePath } from "../client/paths.js";
+import { parsePath } from "../client/files/paths.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { num } from "../wire/format.js";
 import { isInSnapshot, SNAPSHOTS } from "../wire/paths.js";

@@ -41,7 +41,7 @@ export function headlineOf(situation: Situation): { readonly headline: string; r
   if (!quorum)
     return {
       headline: down.length === 0 ? "The nodes are electing a leader." : `Only ${list(up)} ${is(up)} up.`,
-      lead: `No quorum: files cannot be opened or changed until ${down.length === 0 ? "a leader is elected" : `${list(down, "or")} returns`}.`,
+      lead: `No quorum: ${situation.hasFiles === false ? "locks and keys" : "locks, keys and files"} cannot be taken or changed until ${down.length === 0 ? "a leader is elected" : `${list(down, "or")} returns`}.`,
     };
   const found = (wanted: ConditionCode) => situation.conditions?.find(({ code }) => code === wanted);
   if (found("NO_NODE_SERVES"))
@@ -53,7 +53,10 @@ export function headlineOf(situation: Situation): { readonly headline: string; r
     };
   const away = underWay !== null && down.includes(underWay.from);
   // Where a node that failed is back, clients that have not come yet have nothing to do.
-  if (underWay !== null && (away || !underWay.failed)) {
+  // Nor after a drain that has ended: the clients that it still waits for may be dead.
+  const isMoving =
+    underWay?.isTransfer || nodes.some(({ name, state }) => name === underWay?.from && state === "drained");
+  if (underWay !== null && (away || (!underWay.failed && isMoving))) {
     const { from, to, sessions } = underWay;
     return {
       headline: `${from} ${away ? "stopped responding" : underWay.isTransfer ? "transfers sessions" : "is being drained"}.`,

@@ -4,11 +4,15 @@ import { keyRow } from "../admin/keys.js";
 import { type LockState, planLockTransfer, recallLock } from "../admin/lock-transfer.js";
 import type { Decoded } from "../wire/decoded.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
-import { duration, size } from "../wire/format.js";
+import { duration, hex, size } from "../wire/format.js";
 import type { v1 } from "../wire/index.js";
+import { alarmText } from "../wire/key-entries.js";
 import { BUILT_IN_SHARE, lockPath } from "../wire/named-locks.js";
+import type { Confirmed } from "./changes.js";
+import type { Draft } from "./confirmation.js";
 import { list } from "./headline.js";
-import type { Change, KeyView, LocksAndKeys, PartyView, Plan } from "./picture.js";
+import { silenceOf } from "./servers.js";
+import type { KeyView, LocksAndKeys, PartyView, Plan } from "./picture.js";
 
 export async function findLocksAndKeys(cluster: AskedCluster, text: string): Promise<LocksAndKeys> {
   const reply = await askAny(cluster, "FindLocksAndKeys", { text });
@@ -35,9 +39,17 @@ function lockText({ share, name }: LockState): string {
   return share === "" && !name.includes(":/") ? name : `${share || BUILT_IN_SHARE}:/${lockPath(name)}`;
 }
 
-function partyView({ who, value, token, shared, recalled, revoked }: Decoded<v1.ILockParty>): PartyView {
+function partyView(party: Decoded<v1.ILockParty>): PartyView {
+  const { who, handleId, value, token, shared, recalled, revoked } = party;
   const asked = revoked ? ["revoked"] : recalled ? ["asked to release"] : [];
-  return { who, value, token, tags: [...(shared ? ["shared"] : []), ...asked] };
+  return {
+    who,
+    handle: hex(handleId),
+    silence: silenceOf(party),
+    value,
+    token,
+    tags: [...(shared ? ["shared"] : []), ...asked],
+  };
 }
 
 function keyView(
@@ -54,6 +66,8 @@ function keyView(
       isOrphaned: state === "orphaned",
       epoch,
       value: opaqueText(key.state, stateBytes),
+      size: size(stateBytes + key.entryBytes),
+      alarm: alarmText(key.alarmMs),
       wantedBy: key.recalledBy,
       effect: effect ? { intent: opaqueText(effect.description), unresolved: effect.unresolved } : null,
     },
@@ -63,11 +77,11 @@ function keyView(
 /** `bytes` may be only the beginning, and end inside a character. */
 function opaqueText(bytes: Uint8Array, wholeLength = bytes.length): string {
   const text = new TextDecoder().decode(bytes, { stream: true });
-  if (/[\0-\b\uFFFD]/.test(text)) return `${size(wholeLength)}, not text`;
-  return wholeLength > bytes.length ? `${text}… (${size(wholeLength)})` : text;
+  if (/[\0-\b\uFFFD]/.test(text)) return "not text";
+  return wholeLength > bytes.length ? `${text}…` : text;
 }
 
-export function keyPlan(key: string, force: boolean, made: Decoded<v1.ITransferPlan>): Plan {
+export function keyPlan(key: string, force: boolean, made: Decoded<v1.ITransferPlan>): Draft<Plan> {
   const [item] = made.items;
   const blockers = made.next === "" ? made.blockers : [...made.blockers, "stop that server, or use Force"];
   return {
@@ -83,14 +97,20 @@ export function keyPlan(key: string, force: boolean, made: Decoded<v1.ITransferP
     blockers,
     button: `Transfer it to ${item?.to ?? "another server"}`,
     done: `The key is being transferred to ${item?.to}.`,
-    hash: made.hash,
+    state: made.hash,
   };
 }
 
-export async function lockPlan(cluster: AskedCluster, name: string, force: boolean): Promise<Plan> {
-  const { holders, waiters, newestToken } = await planLockTransfer(cluster, name);
+export async function lockPlan(cluster: AskedCluster, name: string, force: boolean): Promise<Draft<Plan>> {
+  const lock = await planLockTransfer(cluster, name);
+  const { holders, waiters } = lock;
   const [from, to] = [list(holders.map(({ who }) => who)), waiters[0]?.who ?? ""];
   const timeout = duration(Math.max(...holders.map(({ timeoutMs }) => timeoutMs)));
+  const silent = holders.filter((holder) => holder.silent);
+  const expiresInMs = Math.max(0, ...silent.map((holder) => holder.expiresInMs));
+  const expiry = `when it expires${expiresInMs === 0 ? "" : `, in ${duration(expiresInMs)}`}`;
+  const planned = silent.length === 0 ? "once the holder has released it" : `${expiry}: its holder is silent`;
+  const asked = `${from} ${holders.length === 1 ? "was" : "were"} asked to release the lock.`;
   return {
     title: `${force ? "Force the transfer of" : "Transfer"} lock ${name}?`,
     facts: [
@@ -98,29 +118,37 @@ export async function lockPlan(cluster: AskedCluster, name: string, force: boole
       ["To", `${to}, the next waiter`],
       [
         "When",
-        force
+        force && silent.length === 0
           ? `at the holder's release, or after its timeout of ${timeout}`
-          : "once the holder has released it",
+          : planned,
       ],
     ],
     harms: force ? [`the renewals of ${from} end, so it loses the lock even in the middle of its work`] : [],
     needsReason: force,
-    blockers: [],
     button: `Transfer it to ${to}`,
-    done: force ? `The renewals of ${from} have ended.` : `${from} was asked to release the lock.`,
-    hash: String(newestToken),
+    done: force
+      ? `The renewals of ${from} have ended.`
+      : silent.length === 0
+        ? asked
+        : `The lock passes on ${expiry}.`,
+    state: partiesOf(lock),
   };
+}
+
+/** Identifies the holders, and the waiter that is next. */
+function partiesOf({ newestToken, waiters }: LockState): string {
+  return `${newestToken} ${hex(waiters[0]?.handleId)}`;
 }
 
 /** Asks the holders that the dialog has named, and no successor. */
 export async function transferLock(
   cluster: AskedCluster,
-  { target, hash, reason }: Change,
+  { target, state, reason }: Confirmed,
   force: boolean,
   requestedBy: string,
 ): Promise<void> {
   const plan = await planLockTransfer(cluster, target);
-  if (String(plan.newestToken) !== hash)
-    throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, "the lock has another holder by now");
+  if (partiesOf(plan) !== state)
+    throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, "the lock has another holder or waiter by now");
   await recallLock(cluster, plan, { force, reason, requestedBy });
 }

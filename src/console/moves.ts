@@ -1,6 +1,6 @@
 import type { Decoded } from "../wire/decoded.js";
 import type { v1 } from "../wire/index.js";
-import { type FailoverRow, failoverRow, pauseText } from "../admin/failovers.js";
+import { type FailoverRow, failoverRow, outageRow, pauseText } from "../admin/failovers.js";
 import type { EventRow } from "../admin/merge-events.js";
 import { count, fineDuration } from "../wire/format.js";
 import { BUILT_IN_SHARE, lockPath } from "../wire/named-locks.js";
@@ -55,6 +55,24 @@ export function moveView(
   };
 }
 
+/** A loss of the quorum, dated at its beginning. */
+export function outageView(record: Decoded<v1.IFailoverRecord>): MoveView {
+  const { id, when, until, pauseMs, cause } = outageRow(record);
+  const pause = fineDuration(pauseMs);
+  return {
+    id,
+    atMs: Date.parse(when),
+    untilMs: Date.parse(until),
+    from: [],
+    what: "The quorum was lost",
+    where: "No client was served.",
+    cause,
+    pauseMs,
+    pause,
+    phases: [{ kind: "elect", ms: pauseMs, time: pause, says: "without a leader" }],
+  };
+}
+
 function unfinishedText(row: FailoverRow, noun: string, { state, error }: Unfinished) {
   const from = list(row.formerOwners);
   const moved = row.key === "" ? `${noun}s` : `resume key ${row.key}`;
@@ -70,21 +88,23 @@ function unfinishedText(row: FailoverRow, noun: string, { state, error }: Unfini
   };
 }
 
-export const LOCK_RECALLED = "lock-recalled";
-/** The text of that event. It is replicated, so it does not change. */
-const RECALL = /^lock (.*?) was (recalled|revoked)(?: by (.*?))?(?:: (.*))?$/s;
+export const LOCK_KINDS = ["lock-recalled", "lock-closed"];
+/** The text of those events, if an operator has caused them. It is replicated, so it does not change. */
+const BY_OPERATOR = /^lock (.*?) was (lost: )?(recalled|revoked|closed)(?: by (.*?))?(?:: (.*))?$/s;
 
-/** The transfers of named locks, which have no record but their events. Shared holders have an event each. */
+/** The transfers and closes of named locks, which have no record but their events. Shared holders have an event each. */
 export function lockTransfers(events: readonly EventRow[]): MoveView[] {
-  const recalls = events.filter(({ kind }) => kind === LOCK_RECALLED);
-  return [...new Map(recalls.map((row) => [row.revision, row])).values()].map(({ revision, time, text }) => {
-    const [, file = "", how = "", who = "", reason] = RECALL.exec(text) ?? [];
+  const told = events.filter(({ kind, text }) => LOCK_KINDS.includes(kind) && BY_OPERATOR.test(text));
+  return [...new Map(told.map((row) => [row.revision, row])).values()].map(({ revision, time, text }) => {
+    const [, file = "", lost, how = "", who = "", reason] = BY_OPERATOR.exec(text) ?? [];
+    const asked =
+      how === "recalled" ? "Its holder was asked to release it." : "Its holder's renewals were ended.";
     return {
       id: `lock ${revision}`,
       atMs: Date.parse(time ?? "") || 0,
       from: [],
       what: `Lock ${file.replace(`${BUILT_IN_SHARE}:/${lockPath("")}`, "")} was ${how}`,
-      where: how === "revoked" ? "Its holder's renewals were ended." : "Its holder was asked to release it.",
+      where: lost ? "It was taken from its holder at once." : asked,
       cause: [userIn(who) || "operator", reason].filter(Boolean).join(": "),
       pauseMs: 0,
       pause: "-",

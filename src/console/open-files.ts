@@ -97,6 +97,7 @@ export class OpenFiles {
       })),
       from: start,
       found: sorted.length,
+      total: this.files.length,
       upTo: until === Infinity ? (this.files[0]?.openedMs ?? 0) : until,
       newer: found.length - sorted.length,
       whole: this.whole,
@@ -137,7 +138,7 @@ export class OpenFiles {
 }
 
 /** A node lists the holders and waiters of named locks as handles without a file. They have a page of their own. */
-function isLockClaim({ locksOnly, fileId, path }: Decoded<v1.IHandleRecord>): boolean {
+export function isLockClaim({ locksOnly, fileId, path }: Decoded<v1.IHandleRecord>): boolean {
   return locksOnly && fileId === "" && path.startsWith(lockPath(""));
 }
 

@@ -18,7 +18,7 @@ export interface Picture {
   readonly domains: readonly DomainView[];
   readonly waits: readonly WaitView[];
   readonly moves: readonly MoveView[];
-  readonly servers: readonly ServerView[];
+  readonly groups: readonly GroupView[];
   readonly lanes: readonly Lane[];
   /** False: nothing can be changed. */
   readonly quorum: boolean;
@@ -57,14 +57,38 @@ export interface NodeView {
   readonly console: string;
 }
 
+/** The servers of one service, among which its resume keys move. */
+export interface GroupView {
+  readonly name: string;
+  readonly servers: readonly ServerView[];
+  /** The latest first. */
+  readonly moves: readonly KeyMoveView[];
+}
+
+export interface KeyMoveView {
+  readonly id: string;
+  readonly atMs: number;
+  readonly text: string;
+  /** As `holdfast failovers` prints it. */
+  readonly pause: string;
+}
+
+/** A holder or a server whose renewal is overdue. */
+export interface Silence {
+  /** Null if the leader was not reached, which alone knows it. */
+  readonly expiresInMs: number | null;
+}
+
 /** A foreign file server. */
 export interface ServerView {
   readonly name: string;
-  readonly group: string;
   readonly address: string;
   readonly state: NodeView["state"];
   /** How many resume keys it owns. */
   readonly keys: number;
+  readonly silence: Silence | null;
+  /** The peers that cannot forward requests to it, each with its cause. */
+  readonly unreachableFrom: readonly { readonly peer: string; readonly cause: string }[];
 }
 
 /** A share, and the addresses of a node that serves it; an address is empty where that protocol is off. */
@@ -77,6 +101,11 @@ export interface ShareView {
   /** Also empty for a share without exports. */
   readonly nfsAddress: string;
   readonly webdavUrl: string;
+  /** The gRPC addresses of its nodes, and whether those ask for a certificate. */
+  readonly endpoints: readonly string[];
+  readonly hasTls: boolean;
+  /** It is served only over encrypted connections. */
+  readonly encrypt: boolean;
 }
 
 export interface ShareWarning {
@@ -103,6 +132,8 @@ export interface Named {
 /** What operators see of a share. */
 export interface ShareDefinition {
   readonly name: string;
+  /** Changes with its settings. */
+  readonly version: string;
   /** Its entry of `shares` in docs/reference/configuration.md. */
   readonly settings: Readonly<Record<string, unknown>>;
   /** Null: all. */
@@ -127,8 +158,10 @@ export interface ShareChange extends Partial<PermissionsView> {
   readonly settings: string;
   /** With "add": what is done if the directory does not exist. Otherwise the share is rejected. */
   readonly ifMissing?: "create" | "";
-  /** What is done if the change would harm clients. "ask": nothing but to return the harms. */
-  readonly ifHarmful?: "ask" | "";
+  /** Of the share as the dialog showed it. */
+  readonly version?: string;
+  /** Of the consequences that were confirmed. */
+  readonly hash?: string;
 }
 
 /** The share roots, or the directories in one directory below them. */
@@ -148,8 +181,6 @@ export interface DirectoryView {
 
 export interface ShareChanged {
   readonly warnings: readonly string[];
-  /** If present, nothing was changed. */
-  readonly harms?: readonly string[];
 }
 
 /** The domain as one node uses it; see `DomainState`. */
@@ -177,10 +208,12 @@ export interface Holder {
   readonly who: string;
 }
 
-/** Sessions or keys that went from one owner to others, or the transfer of a named lock. */
+/** Sessions or keys that went from one owner to others, the transfer of a named lock, or a loss of the quorum. */
 export interface MoveView {
   readonly id: string;
   readonly atMs: number;
+  /** Of a loss of the quorum: when it was back. */
+  readonly untilMs?: number;
   /** The former owners. */
   readonly from: readonly string[];
   /** What happened: "n3 failed". */
@@ -251,6 +284,8 @@ export interface OpenFilesPage {
   readonly from: number;
   /** How many there are. */
   readonly found: number;
+  /** How many are open, whatever was searched. */
+  readonly total: number;
   /** When the newest was opened, in the cluster's time; asked for again, the list gets no newer ones. */
   readonly upTo: number;
   /** How many were left out as newer. */
@@ -279,6 +314,9 @@ export interface LockView {
 
 export interface PartyView {
   readonly who: string;
+  /** By which an operator closes its claim. */
+  readonly handle: string;
+  readonly silence: Silence | null;
   readonly value: string;
   readonly token: number;
   readonly tags: readonly string[];
@@ -290,8 +328,11 @@ export interface KeyView {
   readonly group: string;
   readonly isOrphaned: boolean;
   readonly epoch: number;
-  /** The beginning of its state if that is text, or else its size. */
+  /** The beginning of its state if that is text, and the size of the whole. */
   readonly value: string;
+  readonly size: string;
+  /** Empty if it has none. */
+  readonly alarm: string;
   /** The server that has asked the owner for it; empty if none has. */
   readonly wantedBy: string;
   /** `unresolved`: why its owner could not settle it; empty while it runs. */
@@ -383,21 +424,27 @@ export interface AuditLine {
   readonly error: string;
 }
 
-/** What a change would do, before it is done. */
-export interface Plan {
+/** What an action would do, as its dialog shows it. */
+export interface Consequences {
+  readonly facts?: readonly (readonly [string, string])[];
+  /** If there are any, the action is not offered. */
+  readonly blockers?: readonly string[];
+  /** What clients or users lose or gain by it. */
+  readonly harms?: readonly string[];
+  /** What the button says. */
+  readonly button?: string;
+  /** The request carries it, and is rejected with the present consequences if those have another. */
+  readonly hash: string;
+}
+
+/** A dialog that has nothing but consequences. */
+export interface Plan extends Consequences {
   readonly title: string;
   readonly facts: readonly (readonly [string, string])[];
-  /** If there are any, the change is not offered. */
-  readonly blockers: readonly string[];
-  /** What clients lose by it, and which. */
-  readonly harms?: readonly string[];
   readonly needsReason?: boolean;
-  /** What the button says. */
   readonly button: string;
-  /** What the page says once the change is accepted. */
+  /** What the page says once the action is accepted. */
   readonly done: string;
-  /** Identifies the state for which the plan holds. */
-  readonly hash: string;
 }
 
 export interface Change {
@@ -407,6 +454,7 @@ export interface Change {
     | "lead"
     | "move"
     | "close"
+    | "close-now"
     | `${"transfer" | "force"}-${"key" | "lock"}`;
   /** The name of a node, a key or a lock, a session's number or a handle's id. */
   readonly target: string;
@@ -447,6 +495,8 @@ export interface UserChange {
   readonly name: string;
   /** The password, the token's label, the group, `UID:GID` or the gid. */
   readonly value: string;
+  /** Of the consequences that were confirmed. */
+  readonly hash: string;
 }
 
 export interface UserChanged {

@@ -29,7 +29,7 @@ export async function recentAudit(cluster: AskedCluster, names: Names, text = ""
       });
       if (error !== null) return unread(error);
       try {
-        return { node, ...(await readLog(address, words, timeoutMs)), problem: "" };
+        return { node, ...(await readLog({ ...cluster, timeoutMs }, address, words)), problem: "" };
       } catch (thrown) {
         const failure = HoldfastError.from(thrown);
         if (failure.code === ErrorCode.PERMISSION_DENIED) throw failure;
@@ -73,11 +73,11 @@ export async function recentAudit(cluster: AskedCluster, names: Names, text = ""
 }
 
 /** A node returns the last lines with any of the words. Asked for together, a frequent word would crowd out a rare one. */
-async function readLog(address: string, words: readonly string[], timeoutMs: number) {
+async function readLog({ timeoutMs, metadata }: AskedCluster, address: string, words: readonly string[]) {
   const asked =
     words.length === 0 ? [""] : words.toSorted((a, b) => b.length - a.length).slice(0, WORDS_ASKED);
   const replies = await Promise.all(
-    asked.map((word) => askOne(address, "ReadAudit", { words: storedWords(word) }, timeoutMs)),
+    asked.map((word) => askOne(address, "ReadAudit", { words: storedWords(word) }, timeoutMs, metadata)),
   );
   const lines: string[] = [];
   for (const reply of replies) {

@@ -1,30 +1,29 @@
 import { readFileSync } from "node:fs";
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { text } from "node:stream/consumers";
+import type { Metadata } from "@grpc/grpc-js";
 import { setTimeout as sleep } from "node:timers/promises";
 import { packagePath } from "../runtime/package-path.js";
 import { CONSOLE_ROUTES, type Credential } from "../access/table.js";
 import type { Audit } from "../runtime/audit.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
-import { size } from "../wire/format.js";
-import { rewordError } from "../wire/reword.js";
 import type { AskedCluster } from "../admin/ask.js";
-import { dependentsOf } from "../admin/shares.js";
-import type { WalkProgress, Watcher } from "../admin/tree/tree.js";
 import type { Session } from "../client/index.js";
 import { auditRequest, type Served } from "./audit.js";
 import { carryOut, plan } from "./changes.js";
 import { Collector, consolesOf } from "./collect.js";
+import { requireConfirmed, shown, Unconfirmed } from "./confirmation.js";
 import { type Entry, reject, setPolicy, type Visitor } from "./entry.js";
 import { aclOf, versionsOf } from "./file-details.js";
+import { deletePlan, replacePlan } from "./file-plans.js";
+import { failed, fieldsOf, json, serveWalk } from "./http.js";
 import { findLocksAndKeys } from "./locks-and-keys.js";
 import { OpenFiles } from "./open-files.js";
 import { OperatorFiles } from "./operator-files.js";
-import type { Change, Picture, ShareChange, TreeChanged, UserChange, WalkLine } from "./picture.js";
+import type { Change, Picture, ShareChange, UserChange } from "./picture.js";
 import { recentAudit } from "./recent-audit.js";
 import { type OpenSession, ShareFiles } from "./share-files.js";
 import { changeShare, checkRemoval, listDirectories, listShares, listSpace } from "./shares.js";
-import { changeUser, listUsers } from "./users.js";
+import { changeUser, listUsers, userPlan } from "./users.js";
 
 /** From one look at the cluster to the next while a page is open. */
 const LOOK_EVERY_MS = 1_000;
@@ -32,10 +31,7 @@ const LOOK_EVERY_MS = 1_000;
 const SIGN_OF_LIFE_MS = 5_000;
 /** Between two looks whether the visitor of a running request is still admitted. */
 const RECHECK_EVERY_MS = 1_000;
-const PROGRESS_EVERY_MS = 500;
-const LINES = "application/x-ndjson";
 const WATCHERS_MAX = 100;
-const REQUEST_BYTES_MAX = 16_384;
 const PERMISSIONS = ["owner", "group", "mode"] as const;
 
 const SCRIPTS = [
@@ -58,6 +54,9 @@ const SCRIPTS = [
   "audit",
   "dom",
   "question",
+  "requests",
+  "stale",
+  "uploads",
   "words",
 ];
 
@@ -69,6 +68,8 @@ export interface ConsoleParts {
   /** Opens a session for the files of a person. */
   readonly openSession: OpenSession;
   readonly audit?: Audit | undefined;
+  /** Shows the nodes that a call is this console's, which notes the action under its user. They then add no line. */
+  readonly proofFor?: ((person: string) => Metadata) | undefined;
 }
 
 type Route = keyof typeof CONSOLE_ROUTES;
@@ -150,7 +151,9 @@ export class ConsoleServer {
       await this.run(route, visitor, served, request, response);
       if (audit !== undefined) auditRequest(audit, served);
     } catch (error) {
-      if (audit !== undefined) auditRequest(audit, served, HoldfastError.from(error));
+      // A request that ends in a question has done nothing.
+      if (audit !== undefined && !(error instanceof Unconfirmed))
+        auditRequest(audit, served, HoldfastError.from(error));
       throw error;
     }
   }
@@ -163,17 +166,22 @@ export class ConsoleServer {
     response: ServerResponse,
   ): Promise<void> {
     const { person, url } = served;
-    const { context } = this.parts;
+    const context = { ...this.collector.leaderFirst(), metadata: this.parts.proofFor?.(person) };
     const files = this.filesOf(served);
     const asOperator = new OperatorFiles(context, () => this.parts.openSession(person, served.address, true));
     const path = url.searchParams.get("path") ?? "";
     // With modes, an operator's own account could not even remove a home that she has just made.
-    const withRights = async <T>(use: (session: Session) => Promise<T>) => {
-      if (!(await asOperator.settingsAt(path)).modes) return use(await files.connected());
+    const withRights = async <T>(use: (session: Session) => Promise<T>, at = path) => {
+      if (!(await asOperator.settingsAt(at)).modes) return use(await files.connected());
       if (visitor.credential === "password") return asOperator.withTree(({ session }) => use(session));
       return use(await files.connected()).catch((error: unknown) => {
         throw HoldfastError.from(error).code === ErrorCode.ACCESS_DENIED ? needsPassword() : error;
       });
+    };
+    // As at the command, a request that comes from no dialog is not asked.
+    const confirmFile = async (planOf: typeof deletePlan, session: Session) => {
+      const hash = url.searchParams.get("hash");
+      if (hash !== null) requireConfirmed(hash, await planOf(session, path));
     };
     switch (route) {
       case "GET /": {
@@ -232,22 +240,34 @@ export class ConsoleServer {
         return files.download(path, request, response);
       case "PUT /file": {
         const replace = url.searchParams.get("replace") === "1";
-        await files.upload(path, replace, Number(url.searchParams.get("changed")), request);
+        const confirm = async () => confirmFile(replacePlan, await files.connected());
+        await files.upload(path, replace ? confirm : null, Number(url.searchParams.get("changed")), request);
         return json(response, {});
       }
       case "POST /folder":
         await (await files.connected()).mkdir(path);
         return json(response, {});
       case "DELETE /file":
-        await withRights((session) =>
-          session.remove(path, { directory: url.searchParams.get("folder") === "1" }),
-        );
+        await withRights(async (session) => {
+          await confirmFile(deletePlan, session);
+          await session.remove(path, { directory: url.searchParams.get("folder") === "1" });
+        });
         return json(response, {});
       case "POST /rename":
         await withRights((session) => session.rename(path, url.searchParams.get("to") ?? ""));
         return json(response, {});
-      case "POST /plan":
-        return json(response, await plan(context, await changeOf(request)));
+      case "POST /plan": {
+        const { kind, target }: { kind: string; target: string } = await changeOf(request);
+        const draft =
+          kind === "delete-file"
+            ? withRights((session) => deletePlan(session, target), target)
+            : kind === "replace-file"
+              ? replacePlan(await files.connected(), target)
+              : kind === "remove-user" || kind === "disable-user"
+                ? userPlan(context, kind === "remove-user" ? "remove" : "disable", target)
+                : plan(context, kind, target);
+        return json(response, shown(await draft));
+      }
       case "POST /change": {
         const change = await changeOf(request);
         served.details = { kind: change.kind, target: change.target, reason: change.reason };
@@ -258,12 +278,8 @@ export class ConsoleServer {
       }
       case "GET /users":
         return json(response, await listUsers(context));
-      case "GET /dependents":
-        return json(response, {
-          dependents: await dependentsOf(context, url.searchParams.get("user") ?? ""),
-        });
       case "POST /user": {
-        const change = (await fieldsOf(request, ["action", "name", "value"])) as UserChange;
+        const change = (await fieldsOf(request, ["action", "name", "value", "hash"])) as UserChange;
         // The value may be a password.
         served.details = { kind: `user ${change.action}`, target: change.name };
         return json(response, await changeUser(context, change, person));
@@ -281,13 +297,11 @@ export class ConsoleServer {
         // A list of users that is cut short would be another list.
         const change = (await fieldsOf(
           request,
-          ["action", "name", "settings", "ifMissing", "ifHarmful", ...PERMISSIONS],
+          ["action", "name", "settings", "ifMissing", "version", "hash", ...PERMISSIONS],
           Infinity,
         )) as ShareChange;
         served.details = { kind: `share ${change.action}`, target: change.name, settings: change.settings };
-        const changed = await changeShare(context, change, asOperator);
-        if (changed.harms) served.details = { ...served.details, checkOnly: "true" };
-        return json(response, changed);
+        return json(response, await changeShare(context, change, asOperator));
       }
       case "GET /audit":
         return json(response, await recentAudit(context, files.names, url.searchParams.get("word") ?? ""));
@@ -386,81 +400,7 @@ function eventOf(kind: string, value: object): string {
   return `event: ${kind}\ndata: ${JSON.stringify(value)}\n\n`;
 }
 
-function json(response: ServerResponse, value: object): void {
-  response.writeHead(200, { "content-type": "application/json" }).end(JSON.stringify(value));
-}
-
-/** A walk has root's rights, so it ends with its response: when the page cancels it or is closed, and with the login. */
-async function serveWalk(
-  request: IncomingMessage,
-  response: ServerResponse,
-  walk: (watcher: Watcher) => Promise<TreeChanged>,
-): Promise<void> {
-  const cancel = new AbortController();
-  if (response.closed) cancel.abort();
-  response.on("close", () => cancel.abort());
-  // It may outlast the silence after which a connection is ended.
-  response.setTimeout(0);
-  if (request.headers.accept !== LINES) return json(response, await walk({ signal: cancel.signal }));
-  let shownMs = -Infinity;
-  const line = (value: WalkLine) => {
-    if (!response.headersSent) response.writeHead(200, { "content-type": LINES });
-    return `${JSON.stringify(value)}\n`;
-  };
-  const onProgress = ({ files, bytes }: WalkProgress) => {
-    if (performance.now() - shownMs < PROGRESS_EVERY_MS || response.writableNeedDrain) return;
-    shownMs = performance.now();
-    response.write(line({ progress: `${files} files${bytes > 0 ? `, ${size(bytes)}` : ""}` }));
-  };
-  try {
-    response.end(line({ result: await walk({ signal: cancel.signal, onProgress }) }));
-  } catch (error) {
-    if (response.headersSent) response.end(line({ error: inWords(HoldfastError.from(error)) }));
-    throw error;
-  }
-}
-
 async function changeOf(request: IncomingMessage): Promise<Change> {
-  return (await fieldsOf(request, ["kind", "target", "reason", "hash", "id"])) as Change;
-}
-
-/** The named strings of a JSON body; empty where one is missing. */
-async function fieldsOf<Name extends string>(
-  request: IncomingMessage,
-  names: readonly Name[],
-  lengthMax = 1_000,
-): Promise<Record<Name, string>> {
-  if (Number(request.headers["content-length"] ?? Infinity) > REQUEST_BYTES_MAX)
-    throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, "the request is too long");
-  let body: Partial<Record<Name, unknown>> | null;
-  try {
-    body = JSON.parse(await text(request)) as typeof body;
-  } catch {
-    // The parser's message quotes the body, and would put a password into the audit log.
-    throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, "the request is not JSON");
-  }
-  const field = (value: unknown) => (typeof value === "string" ? value.slice(0, lengthMax) : "");
-  return Object.fromEntries(names.map((name) => [name, field(body?.[name])])) as Record<Name, string>;
-}
-
-const STATUS = new Map<ErrorCode, number>([
-  [ErrorCode.OBJECT_NAME_COLLISION, 409],
-  [ErrorCode.PERMISSION_DENIED, 403],
-  [ErrorCode.ACCESS_DENIED, 403],
-]);
-
-function failed(response: ServerResponse, thrown: unknown): void {
-  const error = HoldfastError.from(thrown);
-  if (response.writableEnded) return;
-  if (response.headersSent) return void response.destroy();
-  response.writeHead(STATUS.get(error.code) ?? 422, { "content-type": "application/json" });
-  response.end(JSON.stringify({ error: inWords(error) }));
-}
-
-/** The page shows them as they are. */
-function inWords(error: HoldfastError): string {
-  // The library's advice is for programs that hold the session.
-  const isUnknown = error.code === ErrorCode.OUTCOME_UNKNOWN && error.extras.requestId !== undefined;
-  const next = isUnknown ? "reload the page, and look whether it was done" : error.extras.next;
-  return `${rewordError(error.message)}${next ? `. Next: ${rewordError(next)}` : ""}`;
+  // A path that is cut short would be another file.
+  return (await fieldsOf(request, ["kind", "target", "reason", "hash", "id"], Infinity)) as Change;
 }

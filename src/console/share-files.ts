@@ -63,11 +63,22 @@ export class ShareFiles {
     }
   }
 
-  /** The file stands there whole at the end, or not at all. */
-  async upload(path: string, replace: boolean, modifiedMs: number, body: IncomingMessage): Promise<void> {
+  /** The file stands there whole at the end, or not at all. It replaces another only with `confirm`, which throws to prevent that. */
+  async upload(
+    path: string,
+    confirm: (() => Promise<void>) | null,
+    modifiedMs: number,
+    body: IncomingMessage,
+  ): Promise<void> {
     const session = await this.connected();
-    await session.writeFile(path, body as AsyncIterable<Uint8Array>, {
-      disposition: replace ? "overwrite-if" : "create",
+    await confirm?.();
+    // An upload may take hours, in which the file can change.
+    async function* content() {
+      yield* body as AsyncIterable<Uint8Array>;
+      await confirm?.();
+    }
+    await session.writeFile(path, content(), {
+      disposition: confirm ? "overwrite-if" : "create",
       ...(Number.isFinite(modifiedMs) && modifiedMs !== 0 ? { modifiedMs } : {}),
     });
   }

@@ -5,6 +5,7 @@ import { modesWarnings } from "../admin/tree/modes-warnings.js";
 import { changePermissions } from "../admin/tree/permissions.js";
 import type { OperatorTree } from "../admin/tree/tree.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import { requireConfirmed, Unconfirmed } from "./confirmation.js";
 import type { Names } from "./names.js";
 import type { OperatorFiles } from "./operator-files.js";
 import type {
@@ -29,7 +30,15 @@ const NEW_ROOT = { uid: 0, gid: 0, mode: () => 0o755 };
 
 type Row = Pick<
   StatusRow,
-  "node" | "error" | "conditions" | "shares" | "smbAddress" | "nfsAddress" | "webdavUrl"
+  | "node"
+  | "error"
+  | "conditions"
+  | "shares"
+  | "smbAddress"
+  | "nfsAddress"
+  | "webdavUrl"
+  | "address"
+  | "certificateDaysLeft"
 >;
 
 /** Each share with the state of its mount on every host, and the addresses at which clients mount it. */
@@ -47,6 +56,11 @@ export function shareViews(rows: readonly Row[]): ShareView[] {
       smbAddress: row?.smbAddress ?? "",
       nfsAddress,
       webdavUrl: row?.webdavUrl ?? "",
+      endpoints: rows
+        .filter(({ node }) => mounts.some((mount) => mount.node === node))
+        .map(({ address }) => address),
+      hasTls: typeof row?.certificateDaysLeft === "number",
+      encrypt: row?.shares.some((share) => share.name === name && share.encrypt) ?? false,
     };
   });
 }
@@ -88,8 +102,9 @@ function mountView({ node, error, shares }: Row, share: string): MountView[] {
 
 export async function listShares(cluster: AskedCluster, names: Names): Promise<ShareDefinition[]> {
   const { shares } = await askAny(cluster, "ListShares", { stale: false });
-  const parsed = shares.map(({ name, settings, withheld, inFile, inCluster }) => ({
+  const parsed = shares.map(({ name, version, settings, withheld, inFile, inCluster }) => ({
     name,
+    version,
     withheld,
     overridesFile: inFile && inCluster,
     settings: JSON.parse(settings) as { users?: string[]; writers?: string[] },
@@ -131,14 +146,24 @@ export async function checkRemoval(cluster: AskedCluster, name: string): Promise
 /** Does what `holdfast shares` does. */
 export async function changeShare(
   cluster: AskedCluster,
-  { action, name, settings, ifMissing, ifHarmful, owner = "", group = "", mode = "" }: ShareChange,
+  {
+    action,
+    name,
+    settings,
+    ifMissing,
+    version = "",
+    hash = "",
+    owner = "",
+    group = "",
+    mode = "",
+  }: ShareChange,
   files: OperatorFiles,
 ): Promise<ShareChanged> {
   const fields = formSettings(settings);
   const getsModes = fields["modes"] === true;
   let root = getsModes ? await files.parse({ owner, group, mode }, action === "add") : {};
   const warnings: string[] = [];
-  const change = { action, name, settings: fields, labels: LABELS };
+  const change = { action, name, settings: fields, labels: LABELS, ifVersion: version };
   const apply = () => applyShareChange(cluster, change, (each) => warnings.push(each), SERVED_WITHIN_MS);
   // The nodes look for the directory after they have checked the settings, so a rejected form leaves none behind.
   const createAndApply = async (error: unknown) => {
@@ -152,8 +177,7 @@ export async function changeShare(
     return apply();
   };
   try {
-    const harms = ifHarmful === "ask" ? await harmsOfShareChange(cluster, change) : [];
-    if (harms.length > 0) return { warnings, harms };
+    requireConfirmed(hash, { state: "", harms: await harmsOfShareChange(cluster, change) });
     const lagging = await apply().catch(createAndApply);
     if (lagging.length > 0) warnings.push(`not in effect yet at ${lagging.join(", ")}`);
     const setRoot = async (tree: OperatorTree) => {
@@ -164,7 +188,7 @@ export async function changeShare(
     if (getsModes) warnings.push(...(await files.withTree(setRoot).catch(notSet)));
     return { warnings };
   } catch (error) {
-    throw inFormWords(error, fields);
+    throw error instanceof Unconfirmed ? error : inFormWords(error, fields);
   }
 }
 

@@ -1,34 +1,33 @@
 import type { ServerDuplexStream } from "@grpc/grpc-js";
 import { type Subject, subjectOf } from "../access/subject.js";
+import { Fifo } from "../runtime/fifo.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { FrameGather } from "../wire/frame-gather.js";
 import { toServiceError } from "../wire/grpc-errors.js";
 import type { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
+import { sizeAtMost } from "../wire/size-at-most.js";
 import { rejectCommand } from "./caller-gate.js";
 import type { Coordinator } from "./coordinator.js";
 
 type Call = ServerDuplexStream<v1.ICoordinatorRequest, v1.ICoordinatorResponse>;
 
 const NO_COMMAND: v1.ICommand = {};
-/** A query of more than one key can have a response of megabytes, so it counts as this many calls. */
-const LISTING_WEIGHT = 256;
-
-const weightOf = ({ query }: v1.ICoordinatorRequest): number => (query && !query.key ? LISTING_WEIGHT : 1);
 
 /**
  * Commands and queries in, answers out as they come. Answers of one turn leave in one frame, if the caller takes that.
- * Reading stops while too many calls are in progress; what a frame has beyond that waits here.
+ * Reading stops while too many calls or bytes are in progress; what a frame has beyond that waits here.
  */
 export class CallStream {
   private readonly responses: FrameGather<v1.ICoordinatorResponse>;
   private readonly max: number;
   private readonly subject: Subject;
-  private waiting: v1.ICoordinatorRequest[] = [];
+  private readonly sender = { client: this, isGone: false };
+  private waiting = new Fifo<v1.ICoordinatorRequest>();
   private inFlight = 0;
+  private bytesInFlight = 0;
   private paused = false;
   private ended = false;
-  private open = true;
   private limitTold = false;
   private framed = false;
 
@@ -67,34 +66,37 @@ export class CallStream {
     this.call.emit("error", toServiceError(new HoldfastError(ErrorCode.LIMIT_EXCEEDED, text)));
   }
 
+  private get isFull(): boolean {
+    return this.inFlight >= this.max || this.bytesInFlight >= limits.streamBytesMax;
+  }
+
   private begin(request: v1.ICoordinatorRequest): void {
-    if (this.inFlight >= this.max) {
-      this.waiting.push(request);
-      return;
-    }
-    const weight = weightOf(request);
-    this.inFlight += weight;
-    if (this.inFlight >= this.max && !this.paused) {
+    if (this.isFull) return this.waiting.push(request);
+    const bytes = sizeAtMost(request, limits.streamBytesMax);
+    this.inFlight++;
+    this.bytesInFlight += bytes;
+    if (this.isFull && !this.paused) {
       this.paused = true;
       this.call.pause();
     }
+    const { coordinator, subject, sender } = this;
     const id = request.id ?? 0;
     if (request.query)
-      return void this.coordinator
-        .queryFor(this.subject, request.query)
-        .then((response) => this.respond({ id, answer: response }, weight));
+      return void coordinator
+        .queryFor(subject, request.query, undefined, sender)
+        .then((answer) => this.respond({ id, answer }, bytes));
     const command = request.command ?? NO_COMMAND;
-    const stranger = rejectCommand(this.subject, command, this.coordinator.state);
-    if (stranger !== null) return this.respond({ id, result: { error: stranger } });
-    this.coordinator.executeWith(command, undefined, (result) => this.respond({ id, result }));
+    const stranger = rejectCommand(subject, command, coordinator.state);
+    if (stranger !== null) return this.respond({ id, result: { error: stranger } }, bytes);
+    coordinator.executeWith(command, undefined, (result) => this.respond({ id, result }, bytes), sender);
   }
 
-  private respond(response: v1.ICoordinatorResponse, weight = 1): void {
-    this.inFlight -= weight;
-    if (this.open) this.responses.push(response);
-    while (this.inFlight < this.max && this.waiting.length > 0)
-      this.begin(this.waiting.shift() as v1.ICoordinatorRequest);
-    if (this.paused && this.inFlight < this.max) {
+  private respond(response: v1.ICoordinatorResponse, bytes: number): void {
+    this.inFlight--;
+    this.bytesInFlight -= bytes;
+    if (!this.sender.isGone) this.responses.push(response);
+    while (!this.isFull && this.waiting.size > 0) this.begin(this.waiting.shift() as v1.ICoordinatorRequest);
+    if (this.paused && !this.isFull) {
       this.paused = false;
       this.call.resume();
     }
@@ -102,7 +104,7 @@ export class CallStream {
   }
 
   private write(response: v1.ICoordinatorResponse): void {
-    if (!this.open) return;
+    if (this.sender.isGone) return;
     if (this.framed && !this.limitTold) {
       this.limitTold = true;
       response.frameCallsMax = limits.frameCallsMax;
@@ -111,14 +113,14 @@ export class CallStream {
   }
 
   private endIfDone(): void {
-    if (!this.ended || this.inFlight > 0 || this.waiting.length > 0) return;
+    if (!this.ended || this.inFlight > 0 || this.waiting.size > 0) return;
     this.responses.flush();
     this.call.end();
   }
 
   private gone(): void {
-    this.open = false;
-    this.waiting = [];
+    this.sender.isGone = true;
+    this.waiting = new Fifo();
     this.responses.close();
   }
 }

@@ -1,8 +1,8 @@
 import type { Subject } from "../access/subject.js";
 import { COMMANDS, QUERIES, whoMay } from "../access/table.js";
-import { View } from "../access/views.js";
+import { PRIVATE_KEYS, View } from "../access/views.js";
 import type { Replica } from "../replica/api.js";
-import { certificateOf, groupOf, type StateView, supports } from "../state/index.js";
+import { certificateOf, groupOf, type StateView } from "../state/index.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
@@ -29,7 +29,9 @@ export function rejectCommand(
     return null;
   }
   const { claimKey, registerNode } = command;
-  if (claimKey) claimKey.deniedGroups = deniedGroups(subject, claimKey, state);
+  const closed = subject.keyRefusal(body, keyOf(command, body));
+  if (closed !== null) return closed.toDetail();
+  if (claimKey) judgeClaim(subject, claimKey, state);
   const who = isAboutOurFiles(command) ? "member" : whoMay(COMMANDS, body);
   if (registerNode?.node?.foreign) return rejectServer(subject, registerNode, registerNode.node, state);
   if (registerNode?.node) registerNode.node.certificate = null;
@@ -46,14 +48,44 @@ export function rejectCommand(
   );
 }
 
+/** The resume key that a command names; empty if it names none. Even its rejection by the state would tell whether the key exists. */
+function keyOf(command: v1.ICommand, body: string): string {
+  const { key } = command.beginEffect?.effect ?? (command[body as keyof v1.ICommand] as { key?: unknown });
+  return typeof key === "string" ? key : "";
+}
+
+/** The state decides, since it may know more than this node. */
+function judgeClaim(subject: Subject, claim: v1.IClaimKey, state: StateView): void {
+  const key = claim.key ?? "";
+  const denied = deniedGroups(subject, claim, state);
+  claim.deniedGroups = denied;
+  claim.outsider = subject.groups.isOutsider(key);
+  const owner = denied.length === 0 ? undefined : state.node(state.key(key)?.owner ?? claim.node ?? "");
+  if (owner !== undefined && denied.includes(groupOf(owner)))
+    subject.refused("claimKey", PRIVATE_KEYS.message ?? "", { key });
+}
+
+/** What this caller gets of the response to its query for one key. */
+export function keyAnswer(
+  subject: Subject,
+  view: View,
+  key: string,
+  whole: v1.IStateAnswer,
+): v1.IStateAnswer {
+  const closed = subject.keyRefusal("GetKey", key);
+  if (closed !== null) return { error: closed.toDetail() };
+  const answer = view.answer(whole);
+  if (answer.error?.code === ErrorCode.PERMISSION_DENIED)
+    subject.refused("GetKey", answer.error.message ?? "", { key });
+  return answer;
+}
+
 /** Of the groups that a claim may touch, those that are closed to the caller. Its own is among them if it was taken off the list. */
 function deniedGroups(subject: Subject, { node, key }: v1.IClaimKey, state: StateView): string[] {
   if (subject.is("operator")) return [];
   const { groups } = subject;
   const servers = [node, state.key(key ?? "")?.owner].flatMap((name) => state.node(name ?? "") ?? []);
-  // From that version on, the state itself keeps a key in its group.
-  const listed = supports(state.cluster(), "keyLifetimes") ? [] : groups.listed();
-  return [...new Set([...servers.map(groupOf), ...listed])].filter((group) => !groups.admits(group));
+  return [...new Set(servers.map(groupOf))].filter((group) => !groups.admits(group));
 }
 
 /** Judges the registration of a foreign file server, and gives it its group and its certificate's name. */
@@ -76,13 +108,12 @@ function rejectServer(
       next: "choose another name for the server",
     });
   if (proven === null) return null;
-  const mayShare = supports(state.cluster(), "sharedCertificates");
-  if (subject.isMemberName(name) ? !subject.isMemberNamed(name) : name !== proven && !mayShare)
+  if (subject.isMemberName(name) && !subject.isMemberNamed(name))
     return otherName(subject, name, "registerNode");
   const group = groupOf(node) || groups.defaultGroup();
   if (!groups.admits(group)) return otherGroup(subject, group);
   if (group !== "") node.labels = { ...node.labels, group };
-  if (!groups.isInherited(group)) node.certificate = mayShare ? proven : null;
+  if (!groups.isInherited(group)) node.certificate = proven;
   // Only its record admits such a server. Without a certificate it stays inherited, and without a date it is not forgotten.
   else if (name === proven) command.seenRevision = null;
   else return otherGroup(subject, group);
@@ -158,6 +189,6 @@ function otherName(subject: Subject, said: string, action: string): v1.IErrorDet
   const text = `the certificate is ${JSON.stringify(subject.proven)}'s, but the call is made as ${JSON.stringify(said)}`;
   subject.refused(action, text);
   return errorDetail(ErrorCode.ACCESS_DENIED, text, {
-    next: "choose a name that no member and no server of another certificate has; below cluster version 14, that of the certificate",
+    next: "choose a name that no member and no server of another certificate has",
   });
 }

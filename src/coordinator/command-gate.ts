@@ -98,8 +98,9 @@ const ALLOWED: { readonly [B in Body]?: (command: NonNullable<v1.ICommand[B]>) =
     bytesProblem("state", c.state, limits.keyStateBytesMax) ??
     bytesProblem("intent", c.intent, limits.keyStateBytesMax),
   storeKey: (c) => keyed(c) ?? ofNode(c) ?? bytesProblem("state", c.state, limits.keyStateBytesMax),
+  updateKey: (c) => keyed(c) ?? ofNode(c) ?? jsonProblem(c.puts ?? []),
   releaseKey: (c) => keyed(c) ?? ofNode(c),
-  handOverKey: (c) => keyed(c) ?? ofNode(c),
+  handOverKey: (c) => keyed(c) ?? ofNode(c) ?? labelProblem("to", c.to, true),
   reportUnresolved: (c) => ofNode(c) ?? labelProblem("reason", c.reason),
   freezeSession: fenced,
   moveSession: (c) => fenced(c) ?? (c.forced === true ? "forced is for operators" : null),
@@ -161,6 +162,17 @@ interface Call {
 
 function ofNode({ node }: { readonly node?: Text }): Flaw {
   return labelProblem("node", node);
+}
+
+/** One entry that no reader can parse would keep its object from ever working again. */
+function jsonProblem(entries: readonly v1.IKeyEntry[]): Flaw {
+  for (const { name, value, json } of entries)
+    try {
+      if (json) JSON.parse(Buffer.from(value ?? []).toString());
+    } catch {
+      return `the value of entry ${JSON.stringify(name ?? "")} is not JSON`;
+    }
+  return null;
 }
 
 function ofClient(c: v1.IOpenSession | v1.IConnectSession): Flaw {

@@ -1,27 +1,31 @@
 import type { Subject } from "../access/subject.js";
 import type { View } from "../access/views.js";
 import type { Runtime } from "../runtime/api.js";
-import type { Replica } from "../replica/index.js";
+import type { Replica, Sender } from "../replica/index.js";
 import { Ticker } from "../replica/index.js";
-import { type StateView, supports } from "../state/index.js";
+import type { StateView } from "../state/index.js";
 import { HoldfastError } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
 import { EventKind, type Take } from "./api.js";
-import { rejectQuery, viewOf } from "./caller-gate.js";
+import { keyAnswer, rejectQuery, viewOf } from "./caller-gate.js";
 import { gate } from "./command-gate.js";
 import type { CoordinatorConfig } from "./config.js";
 import { Departures } from "./departures.js";
 import { FailureDetector } from "./failure-detector.js";
 import { Fencing, type FencingHost } from "./fencing.js";
+import { grantWaitConditions } from "./grant-wait.js";
 import { HeartbeatRelay } from "./heartbeat-relay.js";
-import { keyConditions, keyVersionProblem } from "./key-checks.js";
+import { keyConditions } from "./key-checks.js";
 import { keyPage } from "./key-pages.js";
 import { LaggingNodes } from "./lagging-nodes.js";
 import { LeasePromises, type Revocation } from "./lease-promises.js";
+import { NameAudit } from "./name-audit.js";
 import { NamedLockService } from "./named-locks/service.js";
 import { isFailoverPaused } from "./pause.js";
+import { ReadTurns } from "./read-turns.js";
+import { SeenGroups } from "./seen-groups.js";
 import { respondToQuery } from "./state-queries.js";
 import { type Watch, WatchHub, type WatchSink } from "./watch-hub.js";
 import { type Condition, condition, ofNode } from "../wire/conditions.js";
@@ -55,9 +59,11 @@ export class Coordinator {
   readonly detector: FailureDetector;
   readonly fencing: Fencing;
   readonly locks: NamedLockService;
+  readonly groups: SeenGroups;
   /** True when none of these shares is known to answer on this host. Set by the file node beside it. */
   stalledToo: (shares: readonly string[]) => boolean = () => false;
   private readonly departures: Departures;
+  private readonly readTurns: ReadTurns;
   private readonly relay: HeartbeatRelay;
   /** The watches of callers from outside, each with what ends it. */
   private readonly outsideWatches = new Map<Watch, (error: v1.IErrorDetail) => void>();
@@ -84,6 +90,8 @@ export class Coordinator {
     this.leaderlessMs = runtime.clock.monotonicMs();
     this.relay = new HeartbeatRelay(replica, runtime, config, (request) => this.heartbeat(request));
     this.locks = new NamedLockService(replica, runtime, config.name);
+    this.readTurns = new ReadTurns(runtime.scheduler);
+    this.groups = new SeenGroups(replica);
     this.hub = new WatchHub(
       config,
       runtime.scheduler,
@@ -108,7 +116,7 @@ export class Coordinator {
         replica.leader().ready &&
         !isFailoverPaused(replica.state, node) &&
         (processEnded || this.haveOldGrantsExpired(node)),
-      mayReinstate: () => replica.leader().ready && supports(replica.state.cluster(), "leaseEpochs"),
+      mayReinstate: () => replica.leader().ready,
       propose: (command) => replica.propose(command),
       ...(deps.fence === undefined ? {} : { fencing: this.fencing }),
     });
@@ -124,6 +132,7 @@ export class Coordinator {
       mayRevoke: (node) => !this.detector.hasMajority(node) && !this.promises.hasGrace(node),
     });
     this.endings = [
+      ...(runtime.audit ? new NameAudit(replica, runtime.audit).endings : []),
       replica.onEvents((events, revision) => this.hub.push(events, revision)),
       replica.onEvents((events, revision) => {
         for (const { kind, nodeRecord } of events) {
@@ -207,6 +216,7 @@ export class Coordinator {
     this.fencing.tick();
     this.laggingNodes.tick();
     this.departures.tick();
+    this.groups.tick();
     this.endStaleWatches();
   }
 
@@ -228,7 +238,11 @@ export class Coordinator {
     sink: WatchSink,
     end: (error: v1.IErrorDetail) => void,
   ): Watch {
-    const filter = { node: request.node ?? "", kinds: new Set(request.kinds ?? []) };
+    const filter = {
+      node: request.node ?? "",
+      kinds: new Set(request.kinds ?? []),
+      ownKeys: request.ownKeys === true,
+    };
     const view = this.viewOf(subject);
     const watch = this.hub.watch(Number(request.fromRevision ?? 0), filter, (response) =>
       sink({ ...response, events: response.events?.filter(view.hasEvent).map(view.event) ?? [] }),
@@ -295,14 +309,14 @@ export class Coordinator {
     );
   }
 
-  /** The same with a callback: one closure a call less on the hot path. */
+  /** The same with a callback. Every command from outside this process needs its `sender`, or it would take no turns with the others. */
   executeWith(
     command: v1.ICommand,
     deadlineMs: number | undefined,
     done: (result: v1.ICommandResult) => void,
+    sender?: Sender,
   ): void {
-    const problem =
-      gate(command) ?? this.versionProblem(command) ?? this.registrationProblem(command.registerNode?.node);
+    const problem = gate(command) ?? this.registrationProblem(command.registerNode?.node);
     if (problem !== null) return done({ error: problem });
     const bytes = v1.Command.encode(command).finish();
     if (bytes.length > limits.commandBytesMax)
@@ -312,12 +326,7 @@ export class Coordinator {
           `the command has ${bytes.length} bytes; at most ${limits.commandBytesMax} are allowed`,
         ),
       });
-    this.replica.proposeEncoded(bytes, deadlineMs ?? this.defaultDeadline(), done);
-  }
-
-  /** A member of an earlier version could not apply it. */
-  private versionProblem(command: v1.ICommand): v1.IErrorDetail | null {
-    return keyVersionProblem(this.replica.state, command);
+    this.replica.proposeEncoded(bytes, deadlineMs ?? this.defaultDeadline(), done, sender);
   }
 
   /** Rejects a node that would lose its lease again at once: its member was removed, or cannot follow the log. */
@@ -348,21 +357,28 @@ export class Coordinator {
   }
 
   /** The same for a caller from outside this process. */
-  async queryFor(subject: Subject, query: v1.IStateQuery, deadlineMs?: number): Promise<v1.IStateAnswer> {
-    const error = rejectQuery(subject, query);
-    if (error !== null) return { error };
+  async queryFor(
+    subject: Subject,
+    query: v1.IStateQuery,
+    deadlineMs?: number,
+    sender: Sender = { client: subject.address, isGone: false },
+  ): Promise<v1.IStateAnswer> {
+    const rejection = rejectQuery(subject, query);
+    if (rejection !== null) return { error: rejection };
+    try {
+      if (!query.stale) await this.replica.readBarrier(deadlineMs ?? this.defaultDeadline());
+      return await this.readTurns.run(sender, () => this.respondTo(subject, query));
+    } catch (error) {
+      return { error: HoldfastError.from(error).toDetail() };
+    }
+  }
+
+  private respondTo(subject: Subject, query: v1.IStateQuery): v1.IStateAnswer {
+    const { state, appliedIndex: revision } = this.replica;
     const view = this.viewOf(subject);
-    if (query.key) return view.answer(await this.query(query, deadlineMs));
-    const barrier = await this.query({ stale: query.stale ?? false, cluster: {} }, deadlineMs);
-    if (barrier.error) return barrier;
-    const pause = () => new Promise<void>((resolve) => this.runtime.scheduler.soon(resolve));
-    // One barrier releases many queries. Each large response is encoded before the next is built, or all would be in the heap at once.
-    await pause();
-    if (!query.keys) return view.answer(respondToQuery(query, this.replica.state, this.replica.appliedIndex));
-    return {
-      revision: barrier.revision ?? 0,
-      ...(await keyPage(this.replica.state, query.keys, view, pause)),
-    };
+    if (query.key) return keyAnswer(subject, view, query.key, respondToQuery(query, state, revision));
+    if (query.keys) return { revision, ...keyPage(state, query.keys, view) };
+    return view.answer(respondToQuery(query, state, revision));
   }
 
   get state(): StateView {
@@ -378,7 +394,7 @@ export class Coordinator {
     if (response.granted) {
       response.voters = this.replica.currentVoters();
       response.granted = response.voters.length > 0;
-    } else if (!supports(this.replica.state.cluster(), "leaseEpochs")) delete response.reinstatable;
+    }
     if (!request.stalledShares?.length) return response;
     if (this.stalledToo(request.stalledShares) || this.promises.mayStorageBeRecovering(request.node ?? ""))
       response.stalledToo = true;
@@ -387,8 +403,7 @@ export class Coordinator {
 
   /** A heartbeat from outside, which may ask for the verdict of all voters. */
   heartbeatWith(request: v1.IHeartbeatRequest, respond: (response: v1.IHeartbeatResponse) => void): void {
-    if (request.forward && supports(this.replica.state.cluster(), "orderedKeys"))
-      this.relay.forward(request, respond);
+    if (request.forward) this.relay.forward(request, respond);
     else respond(this.heartbeat(request));
   }
 
@@ -426,8 +441,11 @@ export class Coordinator {
           ofNode(node),
         ),
       );
-    const ofKeys = this.replica.leader().isLeader ? keyConditions(this.replica.state) : [];
-    return [...this.fencing.conditions(), ...ungranted, ...ofKeys];
+    const { replica } = this;
+    const ofCluster = replica.leader().isLeader
+      ? [...keyConditions(replica.state), ...grantWaitConditions(replica.state, replica.clusterTimeMs())]
+      : [];
+    return [...this.fencing.conditions(), ...ungranted, ...ofCluster];
   }
 
   /** A stream of heartbeats ended, of the incarnation that sent the last one on it. */

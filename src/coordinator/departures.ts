@@ -1,4 +1,4 @@
-import { type NodeRecord, type StateView, supports } from "../state/index.js";
+import type { NodeRecord, StateView } from "../state/index.js";
 import { v1 } from "../wire/index.js";
 
 /** It is not urgent. */
@@ -36,7 +36,7 @@ export class Departures {
     for (const { name, status, foreign } of state.nodes())
       if (status === v1.NodeStatus.NODE_DOWN && !foreign && !members.has(name) && ownsNothing(state, name))
         void this.host.propose({ removeNode: { node: name } });
-    if (supports(state.cluster(), "keyLifetimes")) this.forgetServers(state, now);
+    this.forgetServers(state, now);
   }
 
   private forgetServers(state: StateView, nowMs: number): void {

@@ -8,13 +8,15 @@ import type {
   UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import { subjectOf } from "../access/subject.js";
-import type { Clock } from "../runtime/api.js";
+import type { Sender } from "../replica/index.js";
+import type { Clock, Runtime } from "../runtime/api.js";
 import { HoldfastError } from "../wire/errors.js";
 import { toServiceError } from "../wire/grpc-errors.js";
 import type { v1 } from "../wire/index.js";
 import { CallStream } from "./call-stream.js";
 import { rejectCommand, rejectOtherName } from "./caller-gate.js";
 import type { Coordinator } from "./coordinator.js";
+import { KeyStream } from "./key-service/key-stream.js";
 
 type Unary<Request, Response> = handleUnaryCall<Request, Response>;
 
@@ -28,10 +30,15 @@ export function coordinatorHandlers(coordinator: Coordinator, clock: Clock): Unt
       const wrapped = wrap(call.request);
       const stranger = rejectCommand(subjectOf(call), wrapped, coordinator.state);
       if (stranger !== null) return callback(toServiceError(HoldfastError.fromDetail(stranger)));
-      coordinator.executeWith(wrapped, deadline(call), (result) => {
-        if (result.error) callback(toServiceError(HoldfastError.fromDetail(result.error)));
-        else callback(null, result);
-      });
+      coordinator.executeWith(
+        wrapped,
+        deadline(call),
+        (result) => {
+          if (result.error) callback(toServiceError(HoldfastError.fromDetail(result.error)));
+          else callback(null, result);
+        },
+        senderOf(call),
+      );
     };
   const handlers = {
     execute: command((request: v1.ICommand) => request),
@@ -43,14 +50,16 @@ export function coordinatorHandlers(coordinator: Coordinator, clock: Clock): Unt
     beginEffect: command((beginEffect: v1.IBeginEffect) => ({ beginEffect })),
     finishEffect: command((finishEffect: v1.IFinishEffect) => ({ finishEffect })),
     query: ((call, callback) => {
-      void coordinator.queryFor(subjectOf(call), call.request, deadline(call)).then((response) => {
-        if (response.error) callback(toServiceError(HoldfastError.fromDetail(response.error)));
-        else callback(null, response);
-      });
+      void coordinator
+        .queryFor(subjectOf(call), call.request, deadline(call), senderOf(call))
+        .then((response) => {
+          if (response.error) callback(toServiceError(HoldfastError.fromDetail(response.error)));
+          else callback(null, response);
+        });
     }) satisfies Unary<v1.IStateQuery, v1.IStateAnswer>,
     getKey: ((call, callback) => {
       void coordinator
-        .queryFor(subjectOf(call), { key: call.request.key ?? "" }, deadline(call))
+        .queryFor(subjectOf(call), { key: call.request.key ?? "" }, deadline(call), senderOf(call))
         .then((response) => {
           const key = response.keys?.[0];
           if (response.error || key === undefined)
@@ -102,6 +111,23 @@ export function coordinatorHandlers(coordinator: Coordinator, clock: Clock): Unt
     >,
   };
   return handlers as unknown as UntypedServiceImplementation;
+}
+
+/** The handler of `services.Keys`. */
+export function keysHandlers(coordinator: Coordinator, runtime: Runtime): UntypedServiceImplementation {
+  const serve: handleBidiStreamingCall<v1.KeysRequest, v1.IKeysReply> = (call) =>
+    void new KeyStream(coordinator, runtime, call);
+  return { serve };
+}
+
+/** The unary calls of one connection are one client's. */
+function senderOf(call: { readonly cancelled: boolean; getPeer(): string }): Sender {
+  return {
+    client: call.getPeer(),
+    get isGone() {
+      return call.cancelled;
+    },
+  };
 }
 
 /** The caller's deadline on the monotonic clock; undefined when it set none. */

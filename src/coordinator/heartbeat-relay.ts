@@ -6,6 +6,8 @@ import type { CoordinatorConfig } from "./config.js";
 
 /** After this time without a majority, the server is told to ask another node. */
 const VERDICT_TIMEOUT_MS = 1_000;
+/** A member that has yet to apply a server's registration is asked again after this time. */
+const ASK_AGAIN_MS = 20;
 
 type Respond = (response: v1.IHeartbeatResponse) => void;
 
@@ -70,6 +72,17 @@ export class HeartbeatRelay {
     const isFinal =
       response.error && response.error.code !== ErrorCode.UNKNOWN_NODE && !response.reinstatable;
     if (isFinal) this.end(id, { error: response.error ?? null });
+    else if (response.error?.code === ErrorCode.UNKNOWN_NODE)
+      this.runtime.scheduler.after(ASK_AGAIN_MS, () => this.askAgain(id, from));
+  }
+
+  /** A first heartbeat often overtakes its registration. Another member's grant shows that there is one. */
+  private askAgain(id: number, member: number): void {
+    const forwarded = this.waiting.get(id);
+    if (forwarded === undefined || ![...forwarded.responses.values()].some(({ granted }) => granted)) return;
+    const { request } = forwarded;
+    if (member === this.config.raftId) this.count(id, member, this.promise(request));
+    else this.replica.sendToPeer(member, { heartbeat: { id, request } });
   }
 
   private timedOut(id: number): void {

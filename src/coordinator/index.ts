@@ -5,7 +5,7 @@ export { Coordinator, type CoordinatorDeps, createCoordinator } from "./coordina
 export type { Fence, StopOwn, Unfence } from "./fencing.js";
 export { viewOf } from "./caller-gate.js";
 export { LEAVING } from "../wire/lease-term.js";
-export { coordinatorHandlers } from "./grpc-handlers.js";
+export { coordinatorHandlers, keysHandlers } from "./grpc-handlers.js";
 export { localCoordinatorClient } from "./local-client.js";
 export { Witness, type WitnessDeps, type WitnessSink } from "./witness.js";
 export { witnessHandlers } from "./witness-handlers.js";

@@ -1,21 +1,10 @@
 /** What a coordinator checks about resume keys outside the log. */
-import { groupOf, type StateView, supports } from "../state/index.js";
+import { groupOf, type StateView } from "../state/index.js";
 import { CLUSTER, type Condition, conditionIf } from "../wire/conditions.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
 import { count } from "../wire/format.js";
 import type { v1 } from "../wire/index.js";
-
-/** Rejects a command on keys that a member of an earlier version could not apply, or would apply only in part. */
-export function keyVersionProblem(state: StateView, command: v1.ICommand): v1.IErrorDetail | null {
-  if (supports(state.cluster(), "keyLifetimes")) return null;
-  const commands = command.batch?.commands ?? [command];
-  if (commands.some(({ handOverKey }) => handOverKey) && !supports(state.cluster(), "orderedKeys"))
-    return errorDetail(ErrorCode.NO_CHANGE, "no transfer waits for a resume key below cluster version 13");
-  if (!commands.some(({ reportUnresolved, claimKey }) => reportUnresolved ?? claimKey?.ttlMs)) return null;
-  return errorDetail(ErrorCode.UNSUPPORTED_VERSION, "ttl_ms and ReportUnresolved need cluster version 14", {
-    next: "holdfast status -o wide shows the older member",
-  });
-}
+import { type UnreachableOwner, unreachableOwners } from "../wire/unreachable-owners.js";
 
 /** Rejects a query for a key that is not of the group which the query names. */
 export function keyGroupProblem(state: StateView, { key, keyGroup }: v1.IStateQuery): v1.IErrorDetail | null {
@@ -28,7 +17,7 @@ export function keyGroupProblem(state: StateView, { key, keyGroup }: v1.IStateQu
 export function keyCounts(state: StateView): v1.IKeyCount[] {
   return [...state.nodes()]
     .filter(({ foreign }) => foreign)
-    .map(({ name }) => ({ node: name, keys: state.loadOf(name).keys }))
+    .map(({ name }) => ({ node: name, keys: state.loadOf(name).keys, requests: state.requestKeysOf(name) }))
     .filter(({ keys }) => keys > 0);
 }
 
@@ -45,5 +34,20 @@ export function keyConditions(state: StateView): Condition[] {
   const servers = [...new Set([...keys].flatMap((key) => state.key(key)?.owner || []))].sort();
   const blocked = `${count(keys.size, "resume key")} of ${servers.join(", ")}`;
   const text = keys.size === 0 ? "" : `an intent that cannot be resolved blocks ${blocked}`;
-  return conditionIf("KEY_INTENT_UNRESOLVED", text, CLUSTER);
+  return [
+    ...conditionIf("KEY_INTENT_UNRESOLVED", text, CLUSTER),
+    ...conditionIf(
+      "KEY_OWNER_UNREACHABLE",
+      unreachableOwners([...state.nodes()])
+        .map(inWords)
+        .sort()
+        .join("; "),
+      CLUSTER,
+    ),
+  ];
+}
+
+function inWords({ owner, address, reports }: UnreachableOwner): string {
+  const peers = reports.map(({ peer, cause }) => `${peer} (${cause})`).sort();
+  return `${owner} cannot be reached at ${address} by ${peers.join(", ")}`;
 }

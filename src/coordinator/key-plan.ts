@@ -1,8 +1,10 @@
 /** The plan of a transfer of resume keys: one key, or all of a foreign file server. It has one item. */
-import { groupOf, isPeerOf, type NodeRecord, type StateView, supports } from "../state/index.js";
+import { groupOf, isPeerOf, type NodeRecord, type StateView } from "../state/index.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { count } from "../wire/format.js";
 import { v1 } from "../wire/index.js";
+import { restartNotes } from "../wire/run-labels.js";
+import { usesKeysService } from "../wire/server-record.js";
 import { quoted } from "../wire/shell.js";
 import {
   checkSelection,
@@ -38,7 +40,7 @@ export function planKeyTransfer(
   const key = request.key ? theKey(state, request.key) : null;
   const owner = state.node(key?.owner ?? request.node ?? "") as NodeRecord;
   const keys = key === null ? state.loadOf(owner.name).keys : 1;
-  const candidates = judge(state, owner, request);
+  const candidates = judge(state, owner, key, request);
   const blockers = unexpected(owner, key, request);
   const notes = isDrained(state, request)
     ? []
@@ -49,11 +51,7 @@ export function planKeyTransfer(
     .sort((a, b) => state.loadOf(a).keys - state.loadOf(b).keys);
   if (keys > 0 && owner.name !== request.to) {
     const to = key === null ? (request.to ?? "") : (leastLoaded ?? "");
-    if (!supports(state.cluster(), "orderedKeys"))
-      blockers.push(
-        "resume keys move from cluster version 13 on; holdfast status -o wide shows the older member",
-      );
-    else if (leastLoaded === undefined)
+    if (leastLoaded === undefined)
       blockers.push(
         `no server may take the keys of ${owner.name}${whyNot(candidates, owner.name, request.to)}`,
       );
@@ -61,6 +59,7 @@ export function planKeyTransfer(
   }
   const plan = { hash: hashOf(request, items), items, candidates, blockers, notes, revision };
   if (items.length === 0) return { ...plan, noChange: blockers.length === 0 && isDrained(state, request) };
+  notes.push(...restartNotes(owner));
   const rivals = operationsInTheWay(state, items);
   const isUp = owner.status === v1.NodeStatus.NODE_UP;
   if (request.force) {
@@ -76,17 +75,27 @@ export function planKeyTransfer(
   return { ...plan, next: "stop that server, or add --force --reason TEXT, which revokes its lease" };
 }
 
-function judge(state: StateView, owner: NodeRecord, request: v1.ITransferRequest): v1.ICandidate[] {
+function judge(
+  state: StateView,
+  owner: NodeRecord,
+  key: v1.IResumeKeyRecord | null,
+  request: v1.ITransferRequest,
+): v1.ICandidate[] {
   return [...state.nodes()]
     .filter((node) => node.foreign === owner.foreign || node.name === request.to)
     .sort((a, b) => (a.name < b.name ? -1 : 1))
     .map((node) => {
-      const unfit = isPeerOf(node, owner)
-        ? ""
-        : `not a server of the group ${JSON.stringify(groupOf(owner))}`;
-      const reason = node === owner ? "already owns it" : targetRejection(node, request, unfit);
+      const reason =
+        node === owner ? "already owns it" : targetRejection(node, request, unfitness(node, owner, key));
       return { node: node.name, accepted: reason === "", reason };
     });
+}
+
+function unfitness(node: NodeRecord, owner: NodeRecord, key: v1.IResumeKeyRecord | null): string {
+  if (!isPeerOf(node, owner)) return `not a server of the group ${JSON.stringify(groupOf(owner))}`;
+  if (node.callsOnly) return "only calls objects, and serves none";
+  if (node.leaving && node.status === v1.NodeStatus.NODE_UP) return "is leaving";
+  return key?.alarmMs && usesKeysService(node) ? "uses the service Keys, which rings no alarms" : "";
 }
 
 function unexpected(

@@ -91,7 +91,7 @@ export class LeasePromises {
       coordinator: this.config.name,
       coordinators,
     };
-    if (request.node !== this.config.name) this.contact();
+    if (request.node !== this.config.name) this.contact(this.usualSilenceMs(request.node ?? ""));
     const error = this.rejection(request);
     if (error !== null) return { ...response, error };
     const record = this.state().node(request.node ?? "") as NodeRecord;
@@ -101,11 +101,21 @@ export class LeasePromises {
   }
 
   /** Another member was heard. After a whole lease without any, the silence may have been this coordinator's partition. */
-  contact(): void {
+  contact(usualMs = this.config.leaseMs): void {
     const now = this.clock.monotonicMs();
     const absentMs = now - (this.contactMs ?? now);
-    if (absentMs > this.config.leaseMs) this.rejoined(absentMs);
+    if (absentMs > usualMs) this.rejoined(absentMs);
     this.contactMs = now;
+  }
+
+  /**
+   * Without another member's file node, only key servers are heard, and those with a long lease are heard seldom. If each of their
+   * heartbeats ended a partition, no lease would ever lapse.
+   */
+  private usualSilenceMs(node: string): number {
+    const { name, leaseMs } = this.config;
+    const hearsMembers = this.heardMs.size > Number(this.heardMs.has(name));
+    return hearsMembers ? leaseMs : Math.max(leaseMs, this.leaseMsOf(node) / 2);
   }
 
   /** Heartbeats may have been lost on this side: nothing lapses for now. A longer promise is always safe. */
@@ -331,6 +341,12 @@ export class LeasePromises {
    */
   leftMs(name: string): number {
     return Math.max(0, this.leaseMsOf(name) - (this.silentMs(name) ?? 0)) + this.config.leaseMarginMs;
+  }
+
+  /** `silentMs` and `leftMs` of a node that was heard of. */
+  timesOf(name: string): { silentMs: number; leftMs: number } | undefined {
+    const silentMs = this.silentMs(name);
+    return silentMs === undefined ? undefined : { silentMs, leftMs: this.leftMs(name) };
   }
 
   /** For how long since `sinceMs` the heartbeats of a node have shown that all its shares work; zero when they do not now. */

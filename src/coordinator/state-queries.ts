@@ -1,9 +1,10 @@
-import { type HandleRecord, type LeaseRecord, type StateView, supports } from "../state/index.js";
+import type { HandleRecord, LeaseRecord, StateView } from "../state/index.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
 import { hex } from "../wire/format.js";
 import { isBelow, parentOf, streamsDirectory } from "../wire/paths.js";
 import { sameBytes } from "../wire/same-bytes.js";
+import { entryPage } from "./entry-pages.js";
 import { keyCounts, keyGroupProblem } from "./key-checks.js";
 
 /**
@@ -39,7 +40,7 @@ function liveResponse(query: v1.IStateQuery, state: StateView, revision: number)
   if (query.lock) return { revision, conflict: state.testLock(query.lock) };
   if (query.key) {
     const error = keyGroupProblem(state, query);
-    return error === null ? keyResponse(state, query.key, revision) : { revision, error };
+    return error === null ? keyResponse(state, query.key, query.entries, revision) : { revision, error };
   }
   if (query.file) return fileResponse(state, query.file, revision);
   if (query.nodes)
@@ -128,10 +129,17 @@ function handleResponse(state: StateView, id: Uint8Array, revision: number): v1.
   return { revision, handles: [handle], sessions: session === undefined ? [] : [session] };
 }
 
-function keyResponse(state: StateView, key: string, revision: number): v1.IStateAnswer {
+function keyResponse(
+  state: StateView,
+  key: string,
+  entries: v1.IEntriesQuery | null | undefined,
+  revision: number,
+): v1.IStateAnswer {
   const record = state.key(key);
-  if (record !== undefined) return { revision, keys: [record], effects: state.effectsOfKey(key) };
-  return { revision, error: errorDetail(ErrorCode.UNKNOWN_KEY, `there is no key ${key}`) };
+  if (record === undefined)
+    return { revision, error: errorDetail(ErrorCode.UNKNOWN_KEY, `there is no key ${key}`) };
+  const page = entries && entryPage(state, key, entries.from ?? "");
+  return { revision, keys: [record], effects: state.effectsOfKey(key), ...page };
 }
 
 function fileResponse(state: StateView, file: v1.IFileQuery, revision: number): v1.IStateAnswer {
@@ -156,13 +164,12 @@ function fileResponse(state: StateView, file: v1.IFileQuery, revision: number): 
   };
 }
 
-/** Whether the file is delete pending because this client has asked for that. Older cluster versions record no client. */
+/** Whether the file is delete pending because this client has asked for that. */
 function isDeletedBy(state: StateView, share: string, path: string, client: Uint8Array): boolean {
   const marked = [
     ...[...state.handlesOfFile(share, path)].filter(({ deleteOnCloseSet }) => deleteOnCloseSet),
     ...[...state.handlesBelow(share, streamsDirectory(path))].filter(({ deletes }) => deletes),
   ];
-  if (!supports(state.cluster(), "deleters")) return marked.length > 0;
   return marked.some(({ deleterGuid, clientGuid }) => sameBytes(deleterGuid ?? clientGuid, client));
 }
 

@@ -5,7 +5,6 @@ import {
   type NodeRecord,
   type SessionRecord,
   type StateView,
-  supports,
 } from "../state/index.js";
 import { unknownName } from "../wire/ambiguous.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
@@ -127,12 +126,9 @@ function expectedWait(
     const leftMs = leaseLeftMs?.(owner);
     // A node that is down is fenced already.
     if (leftMs === undefined || state.node(owner)?.status !== v1.NodeStatus.NODE_UP) continue;
-    const revokes = supports(state.cluster(), "leaseEpochs");
-    const waitMs = Math.ceil(leftMs) + (revokes ? FORCED_DRAIN_MS : 0);
+    const waitMs = Math.ceil(leftMs) + FORCED_DRAIN_MS;
     expectedWaitMs = Math.max(expectedWaitMs, waitMs);
-    const otherwise = revokes
-      ? `if it does not within ${FORCED_DRAIN_MS} ms, or lags behind the log, its lease is revoked. ${sideEffects(state, owner, items)}`
-      : `if it does not respond, the transfer waits for its lease to expire (${waitMs} ms from now)`;
+    const otherwise = `if it does not within ${FORCED_DRAIN_MS} ms, or lags behind the log, its lease is revoked. ${sideEffects(state, owner, items)}`;
     notes.push(`${owner} is up: it is asked to release; ${otherwise}`);
   }
   return { notes, expectedWaitMs };

@@ -1,6 +1,6 @@
 import type { Replica } from "../replica/index.js";
 import type { Runtime, Timer } from "../runtime/api.js";
-import { movesKeys, supports } from "../state/index.js";
+import { movesKeys } from "../state/index.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
@@ -104,7 +104,7 @@ export class Transfers {
   }
 
   async #beginNew(request: v1.ITransferRequest): Promise<v1.IOperationRecord> {
-    if (request.force && !request.reason)
+    if (request.force && !request.reason?.trim())
       throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, "a forced transfer needs a reason", {
         next: "--reason TEXT",
       });
@@ -112,10 +112,9 @@ export class Transfers {
     this.#checkExpectations(request, plan);
     if (request.force) await this.#cancelOthers(plan, request);
     if (request.drain && request.node) await this.#schedule(request.node, request);
-    const namesNode = request.drain && supports(this.#replica.state.cluster(), "operationDetails");
     const result = await this.#propose({
       beginOperation: {
-        ...(namesNode && { drainedNode: request.node ?? "" }),
+        ...(request.drain && { drainedNode: request.node ?? "" }),
         operation: {
           id: request.operationId || this.#newId(),
           kind: request.drain ? "drain" : "transfer",
@@ -355,18 +354,14 @@ export class Transfers {
     const attempt = this.#attempts.get(key) ?? { count: 0, askedAtMs: Number.NEGATIVE_INFINITY };
     const nowMs = this.#runtime.clock.monotonicMs();
     // Only the owner that the operator has named loses its lease, not one that has inherited the session since.
-    if (
-      operation.forced &&
-      owner.name === item.from &&
-      attempt.count > 0 &&
-      supports(state.cluster(), "leaseEpochs")
-    ) {
+    if (operation.forced && owner.name === item.from && attempt.count > 0) {
       if (session.frozenBy !== id && !session.takenOver) return { freezeSession: { fence, operationId: id } };
       if (owner.revokedFor || owner.fencing) return null;
       if (!this.#isOverdue(operation, owner.name, nowMs - attempt.askedAtMs)) return null;
       const cause = "it did not release a session for a forced transfer";
-      const operationId = supports(state.cluster(), "revokedOwners") ? id : "";
-      return { revokeNodeLease: { node: owner.name, incarnation: owner.incarnation, cause, operationId } };
+      return {
+        revokeNodeLease: { node: owner.name, incarnation: owner.incarnation, cause, operationId: id },
+      };
     }
     if (nowMs - attempt.askedAtMs < this.#releaseTimeoutMs) return null;
     this.#attempts.set(key, { count: attempt.count + 1, askedAtMs: nowMs });

@@ -11,6 +11,8 @@ export interface WatchFilter {
   readonly kinds: ReadonlySet<string>;
   /** Of what concerns sessions, this one alone; left out: all. */
   readonly session?: number;
+  /** Of the events on resume keys that are addressed to all, only those on keys of `node`. */
+  readonly ownKeys?: boolean;
 }
 
 /** Where a watch's answers go. False: nothing more can be taken now; `resume` of the watch is called when it can. */
@@ -163,10 +165,11 @@ export class Watch {
   }
 
   private wants(event: v1.IEvent): boolean {
-    const { node, kinds, session } = this.filter;
+    const { node, kinds, session, ownKeys } = this.filter;
     if (session !== undefined && event.sessionId && event.sessionId !== session) return false;
     const addressed = event.node ?? "";
     if (node !== "" && addressed !== "" && addressed !== node) return false;
+    if (ownKeys && addressed === "" && event.key && event.key.owner !== node) return false;
     return kinds.size === 0 || kinds.has(event.kind ?? "");
   }
 

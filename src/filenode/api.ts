@@ -103,8 +103,6 @@ export interface PeerInfo {
   readonly isFrontEnd?: boolean;
   /** Its protocol has no resume token: it resumes a POSIX session of its principal by the session's id alone. */
   readonly resumesById?: boolean;
-  /** It is a holder of the Locks service. Its client guid serves as the resume token, and its session follows it from node to node. */
-  readonly oneLock?: boolean;
 }
 
 /** The ids of an NFS request, after squashing. */

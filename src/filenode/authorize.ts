@@ -15,17 +15,7 @@ import type { Find } from "./files/lookup.js";
 import { parentOf } from "../wire/paths.js";
 import type { Caller, Resolved, Wanted } from "./resolution.js";
 
-export function notUpgraded(share: string, what: string): HoldfastError {
-  return new HoldfastError(
-    ErrorCode.NOT_SUPPORTED,
-    `share ${share} has ${what}, which not every member supports yet`,
-    {
-      next: "upgrade all nodes",
-    },
-  );
-}
-
-/** The caller's permissions on a share. Throws NOT_SUPPORTED unless it has ACLs or modes, and all members can apply their commands. */
+/** The caller's permissions on a share. Throws NOT_SUPPORTED unless it has ACLs or modes. */
 export async function permissionsOn(
   core: NodeCore,
   caller: Caller,
@@ -42,7 +32,6 @@ export function modesOn(
   share: string,
   vfs: Vfs,
 ): ModePermissions {
-  if (!core.has("modes")) throw notUpgraded(share, "modes");
   return new ModePermissions(
     authSys?.isTrusted ? authSys : (idsOfIdentity(core.identityOf(session)) ?? NOBODY),
     vfs,

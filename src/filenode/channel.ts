@@ -5,10 +5,11 @@ import { sleep, within } from "../runtime/wait.js";
 import { ErrorCode, errorDetail, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
+import { OUTDATED_LOCKER } from "../wire/named-locks.js";
 import type { LockChannel } from "../wire/named-locks.js";
 import type { CallOrigin, Check, PeerInfo } from "./api.js";
 import { auditCall } from "./calls/audit.js";
-import { bindChannel, checkTakesSessions, lockShareFor, openSession, sessionInfo } from "./calls/attach.js";
+import { bindChannel, checkTakesSessions, openSession, sessionInfo } from "./calls/attach.js";
 import { type Call, cancelParked, cancelRequest, needPosix, type Reply } from "./calls/call.js";
 import { hashOfCall } from "./calls/call-hash.js";
 import { checkCall } from "./calls/check.js";
@@ -183,7 +184,7 @@ export class Channel implements SessionChannel {
     if (this.core.leaving) await sleep(this.core.options.runtime.scheduler, LEAVING_MS);
     await session.running.drained();
     if (session.gone || session.channels.size > 0) return;
-    const silentMs = this.core.has("silentClients") ? (session.silence?.ms ?? 0) : 0;
+    const silentMs = session.silence?.ms ?? 0;
     await this.core.options.coordinator.execute({
       disconnectSession: { fence: session.fence(), connection, ...(silentMs > 0 && { silentMs }) },
     });
@@ -207,8 +208,8 @@ export class Channel implements SessionChannel {
     (this.owned?.peer ?? this.peer).checkIdentity?.();
     if (this.owned !== null && !request.reconnect) heardFrom(this.core, this.owned);
     this.owned?.silence?.heard();
-    if (request.ping?.lockShare)
-      return { done: { lockShare: lockShareFor(this.core, this.attached(request), this.peer) } };
+    // Only a program that takes named locks as files asks where those are.
+    if (request.ping?.lockShare) throw HoldfastError.fromDetail(OUTDATED_LOCKER);
     if (request.ping && request.silenceLimitMs) return this.keepAlive(request);
     if (request.ping && this.owned?.channels.has(this)) this.limitSilence(this.owned, 0);
     if (request.ping) return request.ping.connected ? this.noteConnection(request) : this.ping();
@@ -277,8 +278,7 @@ export class Channel implements SessionChannel {
     this.connection = session.connection;
     session.peer = this.peer;
     session.channels.add(this);
-    if (request.resume && this.peer.singleCalls && !this.peer.oneLock)
-      await this.reconnectAll(session, request.resume);
+    if (request.resume && this.peer.singleCalls) await this.reconnectAll(session, request.resume);
     return { session: { ...(await sessionInfo(this.core, session, this.peer)), reconnected } };
   }
 
@@ -354,7 +354,7 @@ export class Channel implements SessionChannel {
     }
     const context = request.context;
     const deadline = request.deadlineMs ?? 0;
-    const isHashed = context?.request && !this.peer.isFrontEnd && this.core.has("storedRejections");
+    const isHashed = context?.request && !this.peer.isFrontEnd;
     const call: Call = {
       session,
       channel: this,

@@ -4,7 +4,6 @@ import { type Identity, localIdentity } from "../auth/identity.js";
 import type { ClusterView, CoordinatorClient, LockCheck, Take, TouchCheck } from "../coordinator/api.js";
 import type { Runtime } from "../runtime/api.js";
 import { sleep } from "../runtime/wait.js";
-import { type Feature, supports } from "../state/versions.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { SharedRuns } from "../runtime/shared-runs.js";
@@ -183,8 +182,7 @@ export class NodeCore {
 
   workspacesIn(share: string): KnownWorkspaces {
     const known = this.effects.workspacesIn(share);
-    const directory = this.options.shares.get(share)?.nodeDirectory?.() ?? "";
-    known.home = directory !== "" && this.has("nodeDirectories") ? directory : "";
+    known.home = this.options.shares.get(share)?.nodeDirectory?.() ?? "";
     return known;
   }
 
@@ -247,11 +245,6 @@ export class NodeCore {
   get locks(): LockService {
     if (this.options.locks !== undefined) return this.options.locks;
     throw new HoldfastError(ErrorCode.NOT_SUPPORTED, `${this.node} serves no named locks`);
-  }
-
-  /** True once every member supports a feature; it never becomes false again. */
-  has(feature: Feature): boolean {
-    return supports(this.options.cluster(), feature);
   }
 
   /** The fencing token of a lock that this result grants. */

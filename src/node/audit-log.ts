@@ -2,12 +2,14 @@ import { createReadStream } from "node:fs";
 import { stat } from "node:fs/promises";
 import { buffer } from "node:stream/consumers";
 import { type Audit, type AuditEntry, entryBelow } from "../runtime/audit.js";
+import { BoundedMap } from "../runtime/bounded-map.js";
 import type { Clock, Log, PromMeter } from "../runtime/index.js";
 import { LogSink, STDOUT } from "../runtime/log-sink.js";
 import { LineLimit } from "../runtime/line-limit.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { searchable } from "../wire/folded.js";
 import { printableJson } from "../wire/format.js";
+import { ipOf } from "../wire/networks.js";
 import { shorten } from "../wire/text.js";
 import type { NodeConfig } from "./config.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
@@ -26,6 +28,11 @@ const TREE_LINES = 256;
 /** The most that `recent` reads at a time, and returns. */
 const RECENT_BYTES = 256 * 1024;
 const RECENT_LINES = 200;
+
+/** A console repeats these reads for each view. A caller's are noted once in this time, so that they bury nothing. */
+const REPEATED_READS: ReadonlySet<string> = new Set(["read-audit", "ReadAudit", "ListShares", "ListUsers"]);
+const READS_ONCE_IN_MS = 10 * 60_000;
+const READERS_MAX = 1_000;
 
 const DROPPED = "audit_lines_dropped";
 
@@ -57,6 +64,8 @@ export function openAuditLog(
 export class AuditLog implements Audit {
   private readonly sink: LogSink;
   private readonly rejections: LineLimit;
+  /** When each caller's read was last noted. */
+  private readonly reads = new BoundedMap<string, number>(READERS_MAX);
   private readonly trees = new Set<Promise<void>>();
   private readonly dropped = (lines: number) => this.parts.meter.count(DROPPED, lines);
 
@@ -76,8 +85,17 @@ export class AuditLog implements Audit {
   }
 
   note(entry: AuditEntry): void {
+    if (this.isRepeatedRead(entry)) return;
     const admitted = entry.result === "refused" ? this.rejections.admit(entry.address) : {};
     if (admitted !== null) this.write({ ...entry, ...admitted }, this.parts.clock.wallMs());
+  }
+
+  private isRepeatedRead({ action, result, user, address }: AuditEntry): boolean {
+    if (result !== "ok" || !REPEATED_READS.has(action)) return false;
+    const [key, nowMs] = [`${action} ${ipOf(address)} ${user}`, this.parts.clock.monotonicMs()];
+    if (nowMs - (this.reads.get(key) ?? -Infinity) < READS_ONCE_IN_MS) return true;
+    this.reads.set(key, nowMs);
+    return false;
   }
 
   noteBelow(entry: AuditEntry, paths: readonly string[]): void {

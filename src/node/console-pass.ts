@@ -6,7 +6,7 @@ import type { Users } from "../auth/users/users.js";
 /** Longer than it takes to find another node, and than the clocks of hosts differ. Pages ask for a new one each minute. */
 export const GOOD_FOR_MS = 5 * 60_000;
 
-/** What a pass is good for: a page, the download of one file, or the console's own session with a file node. */
+/** What a pass is good for: a page, the download of one file, or the console's own calls to the nodes. */
 export type Purpose = "page" | `file ${string}` | "session";
 
 /** Carries the pass for a session, where no certificate says that the caller is a node. */

@@ -36,7 +36,13 @@ export class SignIn implements Entry {
       reject(response, `ask an administrator to add ${user.name} to console.operators of every node`);
     } catch (error) {
       if (!(error instanceof DavError)) throw error;
-      response.writeHead(error.status, { ...error.headers, "content-type": "text/plain; charset=utf-8" });
+      // With a challenge, a browser would hold the request of an open page for its own prompt, and the page would learn nothing.
+      const isOfOpenPage =
+        error.status === 401 && url.pathname !== "/" && request.headers.authorization !== undefined;
+      response.writeHead(error.status, {
+        ...(!isOfOpenPage && error.headers),
+        "content-type": "text/plain; charset=utf-8",
+      });
       response.end(`${error.message}\n`);
     }
     return null;
@@ -54,6 +60,8 @@ export class SignIn implements Entry {
     const purpose = isDownload ? (`file ${url.searchParams.get("path") ?? ""}` as const) : "page";
     const holder = holderOf(pass, purpose, this.users, this.clock.wallMs());
     if (holder === null || !this.isOperator(holder.user)) {
+      // So that the page can tell the end of its login from an outage.
+      if (request.method !== "OPTIONS") response.setHeader("access-control-allow-origin", "*");
       this.noteRejection(
         request,
         holder?.user.name ?? "",

@@ -70,7 +70,14 @@ export async function startConsole(
       network.close();
     });
   };
-  const server = new ConsoleServer({ context, entry, openSession, audit: runtime.audit });
+  const proofFor = (person: string) => {
+    const metadata = new Metadata();
+    metadata.set(SESSION_PASS, entry.sessionPass(person));
+    return metadata;
+  };
+  const { audit } = runtime;
+  // Without an audit log here, the nodes that are asked have to note the calls.
+  const server = new ConsoleServer({ context, entry, openSession, audit, proofFor: audit && proofFor });
   // An upload may take as long as it takes.
   const settings = { requestTimeout: 0 };
   const http = certificates === null ? createServer(settings) : certificates.serve(createTlsServer(settings));

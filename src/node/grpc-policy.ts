@@ -5,7 +5,12 @@ import type { NodeConfig } from "./config.js";
 import type { Rights } from "./rights.js";
 
 /** Who is who at this node. Without `tls.operators` every certificate is an operator's. */
-export function policyOf(config: NodeConfig, replica: Pick<Replica, "state">, rights: Rights): Policy {
+export function policyOf(
+  config: NodeConfig,
+  replica: Pick<Replica, "state">,
+  rights: Rights,
+  sawCertificate: (name: string) => void,
+): Policy {
   return {
     isMember(name) {
       for (const member of replica.state.members()) if (member.name === name) return true;
@@ -16,6 +21,9 @@ export function policyOf(config: NodeConfig, replica: Pick<Replica, "state">, ri
     isOperator: (name) => rights.operators?.includes(name) ?? true,
     keyGroups: () => rights.keyGroups,
     node: (name) => replica.state.node(name),
+    hasGroup: (name) => replica.state.hasGroup(name),
+    ownerOfKey: (key) => replica.state.node(replica.state.key(key)?.owner ?? ""),
+    sawCertificate,
     hasFilePermissions: (share) =>
       config.shares.some(({ name, acls, modes }) => name === share && (acls || modes)),
     exposureOf: (share) => rights.exposures?.get(share),

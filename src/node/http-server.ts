@@ -1,6 +1,6 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { limitPipelining } from "../protocols/pipelining.js";
-import { addressError } from "../rpc/listeners.js";
+import { addressError, hostToBind } from "../rpc/listeners.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 import { parseAddress } from "../wire/address.js";
 import type { HealthChecks } from "./health.js";
@@ -53,7 +53,7 @@ function listen(server: Server, host: string, port: number): Promise<void> {
     server.once("error", (error: NodeJS.ErrnoException) =>
       reject(addressError("HTTP", `${host}:${port}`, error)),
     );
-    server.listen(port, host, resolve);
+    server.listen(port, hostToBind(host), resolve);
   });
 }
 

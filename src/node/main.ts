@@ -7,7 +7,8 @@ import { crashExit } from "./storage-exits.js";
 
 /**
  * Runs a node until it is told to stop; the process's exit code is NODE_EXIT's. SIGTERM, SIGINT and the end of a parent
- * that started it with a channel stop it in order; a second signal ends it at once.
+ * that started it with a channel stop it in order; a second signal ends it at once. With `stopQuorumWaitMs`, SIGTERM first
+ * waits for a quorum of the other voters.
  */
 export async function runNode(sources: ConfigSources): Promise<number> {
   let node: RunningNode | undefined;
@@ -30,7 +31,8 @@ export async function runNode(sources: ConfigSources): Promise<number> {
   try {
     config = loadConfig(sources);
     const { name, listen } = config;
-    const stop = stopRequest();
+    const waits = config.options.stopQuorumWaitMs > 0;
+    const stop = stopRequest(() => (waits ? node?.untilDispensable() : undefined));
     const stopped = new AbortController();
     void stop.then(() => stopped.abort());
     const fatal = (error: NodeExitError): void => {
@@ -78,8 +80,8 @@ function ignoreSignals(node: () => RunningNode | undefined): void {
     process.on(signal, () => node()?.log.info({ signal }, "signal ignored"));
 }
 
-/** Resolves with the reason when the node is asked to stop. */
-function stopRequest(): Promise<string> {
+/** Resolves with the reason when the node is asked to stop. SIGTERM counts only after the `delay`, if there is one. */
+function stopRequest(delay: () => Promise<void> | undefined): Promise<string> {
   return new Promise((resolve) => {
     let asked = false;
     const ask = (why: string) => {
@@ -87,7 +89,12 @@ function stopRequest(): Promise<string> {
       asked = true;
       resolve(why);
     };
-    process.on("SIGTERM", () => ask("SIGTERM"));
+    let delayed: Promise<void> | undefined;
+    process.on("SIGTERM", () => {
+      // A kubelet that restarts sends the signal again, which must not end the wait.
+      delayed ??= asked ? undefined : delay()?.then(() => (asked ? undefined : ask("SIGTERM")));
+      if (delayed === undefined) ask("SIGTERM");
+    });
     process.on("SIGINT", () => ask("SIGINT"));
     process.on("disconnect", () => ask("its parent process has exited"));
   });

@@ -9,6 +9,7 @@ import type { v1 } from "../wire/index.js";
 import type { Certificates } from "./certificates.js";
 import type { WatchdogClient } from "./watchdog.js";
 import type { NodeConfig } from "./config.js";
+import type { Departure } from "./departure.js";
 import type { LoopDelay } from "./loop-delay.js";
 import { ignoredUsers } from "./open-users.js";
 import { faultConditions } from "./partial-faults.js";
@@ -51,6 +52,7 @@ export interface NodeView
   readonly rights: Pick<Rights, "digest" | "conditions">;
   readonly virtualIps: ReportsConditions;
   readonly backup?: ReportsConditions;
+  readonly departure?: Pick<Departure, "state" | "conditions">;
   stopping(): boolean;
 }
 
@@ -67,6 +69,7 @@ export function nodeState(view: NodeView): v1.INodeState {
     conditions.filter(({ severity }) => severities.includes(severity)).map(lineOf);
   const errors = linesOf("critical", "error");
   const learner = raft.config.learners.includes(raft.id) || raft.config.learnersNext.includes(raft.id);
+  const encrypted = new Set(config.shares.flatMap(({ name, encrypt }) => (encrypt ? [name] : [])));
   const exported = new Set(config.shares.flatMap(({ name, nfs }) => (nfs?.length ? [name] : [])));
   return {
     name: config.name,
@@ -114,12 +117,17 @@ export function nodeState(view: NodeView): v1.INodeState {
     rightsDigest: view.rights.digest,
     sharesDigest: sharesDigest(config.shares),
     certificateDaysLeft: view.certificates?.daysLeft() ?? 0,
-    shares: view.shareStates().map((state) => ({ ...state, nfs: exported.has(state.name ?? "") })),
+    shares: view.shareStates().map((state) => ({
+      ...state,
+      nfs: exported.has(state.name ?? ""),
+      encrypt: encrypted.has(state.name ?? ""),
+    })),
     warnings: linesOf("warning"),
     notes: linesOf("note"),
     conditions: conditions.map((each) => completed(each, config.name)),
     ...clientAddresses(config),
     domain: domainState(view),
+    departure: view.departure?.state ?? "",
     pause: replica.state.cluster().pause ?? null,
   };
 }
@@ -149,6 +157,7 @@ export function conditionsOf(view: NodeView): Condition[] {
     ...conditionIf("WATCHDOG_FAULT", view.watchdog.problem()),
     ...conditionIf("USERS_FILE_INVALID", view.users.problem),
     ...(view.backup?.conditions() ?? []),
+    ...(view.departure?.conditions() ?? []),
     ...view.rights.conditions(),
     ...conditionIf("USERS_IGNORED", ignoredUsers(config, replica.state)),
     ...(view.domain?.conditions() ?? []),

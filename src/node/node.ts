@@ -2,18 +2,22 @@ import { join } from "node:path";
 import { useSecurity } from "../admin/endpoint.js";
 import { LeaderLog } from "../admin-server/explain/leader-log.js";
 import { NodeNotes } from "../admin-server/node-notes.js";
+import { OutageReporter } from "../admin-server/outages.js";
 import { adminHandlers, unary } from "../admin-server/service.js";
 import { EventRing } from "../admin-server/event-ring.js";
 import { openAuditLog } from "./audit-log.js";
 import { BackupResult } from "./backup-result.js";
 import { watchdogClient } from "./watchdog.js";
 import { Certificates, dialSecurity } from "./certificates.js";
+import { consoleUserOf } from "./console-pass.js";
 import { startConsole } from "./console.js";
 import { isJoiner, type ConfigSources, type NodeConfig, unguardedAddress } from "./config.js";
+import { Departure, groupOf } from "./departure.js";
 import { JOINED_CHECK } from "./joining.js";
 import { lockDataDirectory, prepareDataDirectory, writePidFile } from "./data-directory.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 import { RpcGuard } from "../rpc/server/guard.js";
+import type { ClaimRecord } from "../state/index.js";
 import { Subject } from "../access/subject.js";
 import { policyOf } from "./grpc-policy.js";
 import { GrpcServer } from "../rpc/server/server.js";
@@ -66,6 +70,8 @@ const LOG_ROTATE_BYTES = 64 * 1024 * 1024;
 /** A node that was started. */
 export interface RunningNode {
   readonly log: Log;
+  /** Resolves when the other voters have a quorum without this node, or after `stopQuorumWaitMs`. The node serves meanwhile. */
+  untilDispensable(): Promise<void>;
   /** Ordered: not ready any more, sessions and leadership handed over, state flushed. Never rejects. */
   stop(why: string): Promise<void>;
   /** Writes out the log; for the end of the process. */
@@ -252,6 +258,8 @@ async function assemble(
   if (unguarded === undefined) followUsers(users, replica);
   rights.followShares(replica);
   const leaders = new LeaderLog(replica);
+  const outages = new OutageReporter(replica, runtime);
+  undo.add("outages", () => outages.stop());
 
   grpc.add({ name: "Peer", definition: services.Peer, handlers: part.peerHandlers });
   const watchdog = watchdogClient(config, replica, realRandom);
@@ -285,6 +293,7 @@ async function assemble(
     rights,
     virtualIps,
     backup: new BackupResult(config.data),
+    departure: new Departure(groupOf(replica), runtime),
     stopping: () => stopping,
   };
   const ownState = () => virtualIps.addTo(nodeState(view));
@@ -311,6 +320,10 @@ async function assemble(
     usedNumbers: () => storage.metPeers(),
     rejectedOpens: () => roles.rejectedOpens(),
     shareSpace: () => roles.shareSpace(),
+    silences: {
+      ofClaim: (claim: ClaimRecord) => roles.coordinator.locks.timeouts.timesOf(claim),
+      ofServer: (name: string) => roles.coordinator.promises.timesOf(name),
+    },
     recentAudit: (words: readonly string[]) => audit?.recent(words),
   };
   const handlers = {
@@ -320,7 +333,7 @@ async function assemble(
     ),
     ...shareHandlers({ ...admin, config, rights }),
     ...directoryHandlers({ ...admin, config, rights }),
-    ...userHandlers({ ...admin, users, unguarded }),
+    ...userHandlers({ ...admin, users, unguarded, fileGrants: () => rights.fileGrants() }),
     LookUpIds: unary((request: v1.ILookUpIdsRequest) =>
       lookUpIds({ config, users, accounts: rights.accounts, hostIds }, request),
     ),
@@ -331,11 +344,15 @@ async function assemble(
   grpc.add({ name: "Admin", definition: services.Admin, handlers });
   metrics = metricsText(meter, view, virtualIps, conditions, () => log.droppedLines());
   addHealthChecks(health, view);
-  const policy = policyOf(config, replica, rights);
-  const guard = new RpcGuard(policy, runtime);
+  const policy = policyOf(config, replica, rights, (name) => roles.coordinator.groups.saw(name));
+  const guard = new RpcGuard(
+    policy,
+    runtime,
+    (call) => consoleUserOf(call, users, realClock.wallMs()) !== null,
+  );
   if (config.tls !== undefined)
-    roles.coordinator.locks.refusal = ({ principal, address }, name) =>
-      new Subject(principal, address, policy, runtime.audit).lockRefusal(name);
+    roles.coordinator.locks.subjectOf = ({ principal, address }) =>
+      new Subject(principal, address, policy, runtime.audit);
   rights.onChange(() => guard.recheck());
   const grpcPort = await grpc.listen(guard);
   undo.add("links to coordinators", () => roles.hangUp());
@@ -378,6 +395,7 @@ async function assemble(
       void rights.reload();
       roles.reload();
     },
+    untilDispensable: () => view.departure.wait(config.options.stopQuorumWaitMs),
     async stop(why) {
       log.info({ why }, "stopping");
       notes.note("node-stopping", why);

@@ -78,6 +78,12 @@ export const optionsSchema = z.strictObject({
     600_000,
     "Timeout of a graceful shutdown. Unfinished work is then aborted.",
   ),
+  stopQuorumWaitMs: int(
+    0,
+    0,
+    30 * 86_400_000,
+    "How long a node keeps serving after SIGTERM while the other voters would have no quorum without it. SIGINT does not wait. The Helm chart sets it.",
+  ),
   streamsPerConnectionMax: int(10_000, 1, 1_000_000, "Concurrent calls on one gRPC connection."),
   connectionSilenceMsMax: int(
     5_000,

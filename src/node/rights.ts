@@ -2,6 +2,7 @@ import { statSync } from "node:fs";
 import { readFile, stat } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
 import { Exposure, exposuresOf } from "../access/exposure.js";
+import type { FileGrants } from "../admin-server/removed-users.js";
 import { type Accounts, ClusterAccounts } from "../auth/accounts.js";
 import type { HostIds } from "../auth/host/host-ids.js";
 import type { Identity } from "../auth/identity.js";
@@ -231,6 +232,12 @@ export class Rights {
     return (this.running.console?.operators ?? []).filter(
       (name) => this.host.domain === undefined || !isQualified(name),
     );
+  }
+
+  /** Where the configuration file names users. */
+  fileGrants(): FileGrants {
+    const { shares, domain } = this.running;
+    return { shares, consoleOperators: this.consoleOperators, administrators: domain?.administrators };
   }
 
   /** Judges the entries of lists by the users that there are now. */

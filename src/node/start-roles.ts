@@ -2,6 +2,7 @@ import {
   type Coordinator,
   coordinatorDefaults,
   coordinatorHandlers,
+  keysHandlers,
   type Transfers,
   witnessHandlers,
 } from "../coordinator/index.js";
@@ -136,6 +137,7 @@ export async function startRoles(parts: RoleParts, grpc: GrpcServer): Promise<Ro
     definition: services.Coordinator,
     handlers: coordinatorHandlers(coordinator, runtime.clock),
   });
+  grpc.add({ name: "Keys", definition: services.Keys, handlers: keysHandlers(coordinator, runtime) });
   grpc.add({ name: "Witness", definition: services.Witness, handlers: witnessHandlers(witness) });
   if (!config.roles.includes("file-node")) {
     coordinator.stalledToo = () => true;

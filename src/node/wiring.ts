@@ -18,7 +18,6 @@ import type { NfsParts } from "../protocols/nfs/model.js";
 import type { Replica } from "../replica/api.js";
 import { CONNECT_MS, SILENCE } from "../rpc/dial.js";
 import type { Runtime } from "../runtime/api.js";
-import { supports } from "../state/versions.js";
 import { limits } from "../wire/limits.js";
 import type { NodeOptions } from "./options.js";
 
@@ -126,8 +125,6 @@ export function nfsWiring(
     revision: () => replica.appliedIndex,
     catchesUp: (withinMs) => catchesUp(replica, runtime.clock.monotonicMs() + withinMs),
     isSoleWriter: (use, revision) => replica.state.isSoleWriter(use, revision),
-    keepsClientRecords: () => supports(replica.state.cluster(), "clientRecords"),
-    keepsDelegations: () => supports(replica.state.cluster(), "nfsDelegations"),
     state: () => replica.state,
     isDrained: () => replica.state.node(name)?.draining === true,
   };

@@ -1,10 +1,17 @@
 import type { Index, RaftStatus, RaftId } from "../raft/index.js";
-import type { StateView } from "../state/index.js";
+import type { ClaimRecord, StateView } from "../state/index.js";
 import type { Revocations } from "../storage/index.js";
 import type { v1 } from "../wire/index.js";
-import type { LockName } from "../wire/named-locks.js";
 import type { Budget } from "./reservations.js";
 import { type Condition } from "../wire/conditions.js";
+
+/** A client from outside the cluster, on whose behalf a command or a query is made. */
+export interface Sender {
+  /** The same value for all calls of one client: its stream, or the address of its connection. Clients take turns. */
+  readonly client: unknown;
+  /** No response can reach it any more, so what has not been sent to the leader is dropped. */
+  readonly isGone: boolean;
+}
 
 /** How long and under which conditions a proposal may wait. */
 export interface ProposeOptions {
@@ -12,6 +19,8 @@ export interface ProposeOptions {
   readonly deadlineMs?: number;
   /** The command rests on what only the leader of this term knows, so it enters the log in this term or not at all. */
   readonly onlyInTerm?: number;
+  /** Absent for the cluster's own commands, which wait for no turn. */
+  readonly sender?: Sender | undefined;
 }
 
 /**
@@ -28,7 +37,12 @@ export interface Replica {
    */
   propose(command: v1.ICommand, options?: ProposeOptions): Promise<v1.ICommandResult>;
   /** The same with the command already encoded, and a callback: the hot path of streams and unary calls. */
-  proposeEncoded(command: Uint8Array, deadlineMs: number, done: (result: v1.ICommandResult) => void): void;
+  proposeEncoded(
+    command: Uint8Array,
+    deadlineMs: number,
+    done: (result: v1.ICommandResult) => void,
+    sender?: Sender,
+  ): void;
   /** Resolves with a revision: the local state is at least as new as any write that was answered before the call. */
   readBarrier(deadlineMs?: number): Promise<Index>;
   /** The local state. Linearizable only after a `readBarrier`. Never mutated from outside. */
@@ -42,7 +56,7 @@ export interface Replica {
   /** Events after application, in order. The returned function ends it. */
   onEvents(listener: (events: readonly v1.IEvent[], revision: Index) => void): () => void;
   /** The named locks that an entry has given a holder or taken one from, before the next entry is applied. */
-  onLockChanges(listener: (changed: readonly LockName[], revision: Index) => void): () => void;
+  onLockChanges(listener: (changed: readonly ClaimRecord[], revision: Index) => void): () => void;
   /** After a snapshot was installed, events were skipped: everything derived from them must be loaded again. */
   onResync(listener: (revision: Index) => void): () => void;
   onRoleChange(listener: (status: LeaderInfo) => void): () => void;

@@ -1,8 +1,9 @@
 import { decodeConfChange, type Entry, EntryKind, type Index, type RaftMember } from "../raft/index.js";
-import { type Applied, clusterVersionOf, OLDEST_LEVEL, type StateMachine } from "../state/index.js";
+import { type Applied, type StateMachine } from "../state/index.js";
 import { type Command, decodeCommand, wholeCommand } from "../wire/decoded.js";
 import { ErrorCode, errorDetail, HoldfastError } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
+import { isServable } from "../wire/oldest-version.js";
 import { fail } from "./health.js";
 import { changeApplied } from "./leadership.js";
 import type { ReplicaConfig } from "./deps.js";
@@ -58,8 +59,9 @@ function apply(member: Member, entry: Entry): void {
   if (!role.isLeader || role.ready || entry.term !== role.term) return;
   // Until then the log takes no command and no change of members. So the code that makes commands need not know the older
   // versions, and the cluster's first record cannot bring back a member that was removed.
-  if (clusterVersionOf(member.machine.cluster()) < OLDEST_LEVEL) return;
+  if (!isServable(member.machine.cluster())) return;
   member.role = { ...role, ready: true };
+  member.duties.termBegan = entry.index;
   member.time.startLeading(clock.monotonicMs());
   member.onRole.emit(member.role);
   member.schedule();

@@ -68,7 +68,7 @@ export function forwardReceived(member: Member, from: RaftId, frame: v1.IForward
   }
   if (passed.incoming.length + fresh.length > config.pendingProposalsMax)
     return reject(member, fresh, overloaded(config.name, passed.incoming.length));
-  const growth = member.deps.diskLow() ? fresh.filter((p) => growsState(p.command)) : [];
+  const growth = member.deps.diskLow() ? fresh.filter((p) => growsState(p.command, member.machine)) : [];
   if (growth.length > 0) reject(member, growth, lackOfSpace(member));
   passed.incoming.push(...(growth.length === 0 ? fresh : fresh.filter((p) => !growth.includes(p))));
 }

@@ -1,4 +1,4 @@
-import { FORMAT_VERSION, clusterVersionOf } from "../state/index.js";
+import { FORMAT_VERSION, clusterVersionOf, supports } from "../state/index.js";
 import type { v1 } from "../wire/index.js";
 import { commonVersion } from "./meetings.js";
 import type { Member } from "./member.js";
@@ -53,7 +53,10 @@ function raiseLevel(member: Member): v1.ICommand | null {
   const version = commonVersion(member);
   if (version <= present) return null;
   const clusterUid = cluster.uid || Buffer.from(member.random.bytes(16)).toString("hex");
-  return { raiseLevel: { level: version, clusterUid } };
+  const isDated = supports({ level: version }, "datedTokens");
+  return {
+    raiseLevel: { level: version, clusterUid, ...(isDated && { wallMs: Math.round(member.clock.wallMs()) }) },
+  };
 }
 
 /** The time is over for which an operator wanted no takeovers. */
@@ -71,16 +74,20 @@ function endWhatIsDue({ machine, time, clock }: Member): v1.ICommand | null {
 }
 
 /** Cluster time stood still without a leader, and wall clocks are set: what events say of the date would be wrong. */
-function setDate({ machine, time, clock }: Member): v1.ICommand | null {
+function setDate({ machine, time, clock, duties }: Member): v1.ICommand | null {
   const cluster = machine.cluster();
   const wallMs = Math.round(clock.wallMs());
   const toldMs = Number(cluster.zeroWallMs) + time.now(clock.monotonicMs());
-  return Math.abs(wallMs - toldMs) < DATE_OFF_MS && !cluster.awaitsDate ? null : { advanceTime: { wallMs } };
+  const sinceRevision = supports(cluster, "outages") ? duties.termBegan : 0;
+  duties.termBegan = 0;
+  const isRight = Math.abs(wallMs - toldMs) < DATE_OFF_MS && !cluster.awaitsDate;
+  return isRight ? null : { advanceTime: { wallMs, sinceRevision } };
 }
 
 /** So that a change of leader lengthens deadlines by no more than this interval. */
 function advanceTime({ machine, duties, clock }: Member): v1.ICommand | null {
-  if (machine.nextDueMs() === Infinity && !machine.cluster().pause) return null;
+  const { pause, grantWait } = machine.cluster();
+  if (machine.nextDueMs() === Infinity && !pause && !grantWait) return null;
   return clock.monotonicMs() - duties.lastStampedMs >= ADVANCE_TIME_MS ? { advanceTime: {} } : null;
 }
 
@@ -90,7 +97,8 @@ function continuesTakeover(command: v1.ICommand): boolean {
   return Boolean(first.continueTakeover ?? first.moveKeys);
 }
 
-/** Resume keys may expire faster than one batch in each tick removes them. */
+/** Resume keys and their entries may expire faster than one batch in each tick removes them. */
 function leavesKeysDue({ batch }: v1.ICommand): boolean {
-  return Boolean(batch?.commands?.[DUE_BATCH_MAX - 1]?.expireKey);
+  const last = batch?.commands?.[DUE_BATCH_MAX - 1];
+  return Boolean(last?.expireKey ?? last?.expireEntry);
 }

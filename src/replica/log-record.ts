@@ -1,3 +1,4 @@
+import type { StateView } from "../state/index.js";
 import { varintBytes } from "../raft/log/size.js";
 import { entryMemory } from "../wire/entry-memory.js";
 import { v1 } from "../wire/index.js";
@@ -96,11 +97,12 @@ const GROWTH = new Set([
   30, // OpenHandle
   41, // BeginEffect
   44, // SetBlob
-  60, // ClaimKey
   61, // StoreKey
   110, // AcquireLock
 ]);
 const LOCK = 36;
+const CLAIM_KEY = 60;
+const UPDATE_KEY = 70;
 const BATCH = 100;
 
 /**
@@ -109,12 +111,16 @@ const BATCH = 100;
  * batches too, and have to work on a full disk. Those are decoded, which costs nothing where it matters: only a node
  * whose disk is nearly full asks.
  */
-export function growsState(command: Uint8Array): boolean {
+export function growsState(command: Uint8Array, state?: Pick<StateView, "key">): boolean {
   const kind = commandKind(command);
-  if (kind !== LOCK && kind !== BATCH) return GROWTH.has(kind);
+  if (![LOCK, CLAIM_KEY, UPDATE_KEY, BATCH].includes(kind)) return GROWTH.has(kind);
   try {
-    const { lock, batch } = v1.Command.decode(command);
-    if (batch) return (batch.commands ?? []).some((each) => growsState(v1.Command.encode(each).finish()));
+    const { lock, claimKey, updateKey, batch } = v1.Command.decode(command);
+    // An heir claims a key before it serves it, and an owner renews one by a claim.
+    if (claimKey) return state?.key(claimKey.key ?? "") === undefined;
+    if (updateKey) return (updateKey.puts ?? []).length > 0;
+    if (batch)
+      return (batch.commands ?? []).some((each) => growsState(v1.Command.encode(each).finish(), state));
     return (lock?.elements ?? []).some((element) => !element.unlock);
   } catch {
     // Not a command that can be read: refusing it later is the state machine's part.

@@ -1,5 +1,5 @@
 import type { RaftId } from "../raft/index.js";
-import { clusterVersionOf, OLDEST_LEVEL } from "../state/index.js";
+import { clusterVersionOf } from "../state/index.js";
 import { BOOTSTRAP_INDEX } from "../storage/index.js";
 import type { Introductions, PeerTarget, PeerWord } from "../transport/api.js";
 import { DISK_REJECTED } from "../transport/handshake.js";
@@ -7,6 +7,7 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { Member } from "./member.js";
 import { membersOf, others } from "./membership.js";
 import { type Condition, condition, conditionIf } from "../wire/conditions.js";
+import { isServable, OLDEST_LEVEL, OLDEST_RELEASE, UPGRADE_WAYS } from "../wire/oldest-version.js";
 
 /** What this member says at each handshake, and how it answers what others say. */
 export function introductions(member: Member): Introductions {
@@ -66,9 +67,15 @@ function stranger({ machine, config, position }: Member, peer: RaftId, word: Pee
 function tooOld({ met, machine, config }: Member, peer: RaftId, word: PeerWord): HoldfastError | null {
   const version = clusterVersionOf(word);
   met.heardLevel.set(peer, version);
-  const present = Math.max(clusterVersionOf(machine.cluster()), OLDEST_LEVEL);
-  if (version >= present) return null;
   const build = word.build ? ` (${word.build.slice(0, 64)})` : "";
+  // The advice is part of the message, since logs and conditions show only that.
+  if (!isServable(word))
+    return new HoldfastError(
+      ErrorCode.UNSUPPORTED_VERSION,
+      `member ${peer}${build} is older than release ${OLDEST_RELEASE}, and cannot run beside ${config.name}: ${UPGRADE_WAYS}`,
+    );
+  const present = clusterVersionOf(machine.cluster());
+  if (version >= present) return null;
   return new HoldfastError(
     ErrorCode.UNSUPPORTED_VERSION,
     `member ${peer}${build} supports cluster version ${version}, but the cluster needs version ${present}`,
@@ -121,9 +128,16 @@ export function waitsFor(member: Member): string {
 export function meetingProblems(member: Member): Condition[] {
   const rejections = member.met.refusals.texts(others(member));
   return [
-    ...conditionIf("MEMBER_WAITING", waitsFor(member)),
+    ...conditionIf("MEMBER_WAITING", waitsFor(member) || awaitedVersion(member)),
     ...rejections.map((text) => condition("PEER_REJECTED", text)),
   ];
+}
+
+/** A leader of the oldest release keeps an older cluster version while a member is older still, or down. Empty once it is raised. */
+function awaitedVersion({ machine, config }: Member): string {
+  const cluster = machine.cluster();
+  if (!cluster.uid || isServable(cluster)) return "";
+  return `${config.name} waits for cluster version ${OLDEST_LEVEL}, and the cluster is at ${clusterVersionOf(cluster)}: start all members with release ${OLDEST_RELEASE} or a later one`;
 }
 
 // ---- the bootstrap of a cluster ---------------------------------------------------------------------------------------

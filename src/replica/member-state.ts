@@ -153,6 +153,8 @@ export class Duties {
   underWay = false;
   /** An idle log is one in which nothing was stamped for a while. */
   lastStampedMs = 0;
+  /** The first entry of this leader's term, until it has checked the cluster's date; then zero. */
+  termBegan = 0;
 }
 
 /** What speaks against this member as a leader. */

@@ -1,11 +1,10 @@
 import type { ConfState, Index, RaftId, RaftMember, Term } from "../raft/index.js";
 import type { Clock, Log, Meter, Random, Scheduler } from "../runtime/api.js";
 import { afterThis } from "../runtime/wait.js";
-import type { StateMachine } from "../state/index.js";
+import type { ClaimRecord, StateMachine } from "../state/index.js";
 import type { Introductions, PeerEvents, Transport } from "../transport/api.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
-import type { LockName } from "../wire/named-locks.js";
 import type { LeaderInfo } from "./api.js";
 import { ApplyQueue } from "./apply-queue.js";
 import { ClusterTime } from "./cluster-time.js";
@@ -125,7 +124,7 @@ export class Member {
 
   // Listeners of the floors above.
   readonly onEvents = new Listeners<[events: readonly v1.IEvent[], revision: Index]>();
-  readonly onLocks = new Listeners<[changed: readonly LockName[], revision: Index]>();
+  readonly onLocks = new Listeners<[changed: readonly ClaimRecord[], revision: Index]>();
   readonly onResync = new Listeners<[revision: Index]>();
   readonly onRole = new Listeners<[info: LeaderInfo]>();
   readonly onFrame = new Listeners<[from: RaftId, frame: v1.IPeerFrame]>();

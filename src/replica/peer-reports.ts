@@ -6,8 +6,8 @@
  * Durations are counted in rounds of reports. A member whose own event loop is late therefore accuses nobody sooner.
  */
 import type { RaftId } from "../raft/index.js";
-import { supports } from "../state/index.js";
 import { v1 } from "../wire/index.js";
+import { isServable } from "../wire/oldest-version.js";
 import type { Lag } from "./api.js";
 import type { Member } from "./member.js";
 import { PeerHealth } from "./member-state.js";
@@ -53,8 +53,8 @@ export function snapshotEnded({ reports }: Member, to: RaftId, isInstalled: bool
 /** Called at each tick. True if a round has passed. */
 export function exchangeReports(member: Member, nowMs: number): boolean {
   const { reports, raftId, position, transport } = member;
-  // An older program ends the link at a frame that it does not know.
-  if (nowMs < reports.dueMs || !supports(member.machine.cluster(), "peerReports")) return false;
+  // Reports judge members that serve, so they begin when the cluster does.
+  if (nowMs < reports.dueMs || !isServable(member.machine.cluster())) return false;
   reports.dueMs = (nowMs - reports.dueMs < ROUND_MS ? reports.dueMs : nowMs) + ROUND_MS;
   const ids = [...membersOf(position.confState)].filter((id) => id !== raftId);
   reports.peers = new Map(ids.map((id) => [id, reports.peers.get(id) ?? new PeerHealth()]));

@@ -2,6 +2,8 @@ import type { Term } from "../raft/index.js";
 import { BusyMap } from "../runtime/busy-map.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
+import { Admission } from "./admission.js";
+import type { Sender } from "./api.js";
 
 /** Called once with what became of a proposal. */
 export type ProposalDone = (result: v1.ICommandResult) => void;
@@ -15,6 +17,8 @@ export interface Proposal {
   readonly done: ProposalDone;
   /** See `ProposeOptions.onlyInTerm`. Zero: any term. */
   readonly onlyInTerm: Term;
+  /** Null: it is the cluster's own. */
+  readonly sender: Sender | null;
   /** Term in which it was appended or forwarded; zero: neither, it cannot be in any log. */
   sentTerm: Term;
   /** When it was sent last, for repeats of a forward. */
@@ -22,6 +26,12 @@ export interface Proposal {
   /** More than one copy of this attempt was sent. */
   repeated: boolean;
 }
+
+type ClientProposal = Proposal & { readonly sender: Sender };
+
+const isOfClient = (proposal: Proposal): proposal is ClientProposal => proposal.sender !== null;
+const isUnwanted = ({ sender }: Proposal): boolean => sender?.isGone === true;
+const UNWANTED = errorDetail(ErrorCode.CANCELLED, "the caller has gone, so the command was dropped");
 
 /** Commands that may wait for their responses, in bytes. */
 const BYTES_MAX = 64 * 1024 * 1024;
@@ -31,11 +41,13 @@ const BYTES_MAX = 64 * 1024 * 1024;
  *
  * A proposal is either waiting (in `queue`, certainly in no log) or sent (in `sent`, by number). It goes back from
  * sent to waiting only when its copy can certainly never be applied: it was rejected, or an entry of a later term than it
- * was sent in has been applied. So it is applied at most once in the life of this process.
+ * was sent in has been applied. So it is applied at most once in the life of this process. A client's command has to
+ * pass the admission before it is in the queue.
  */
 export class ProposalBook {
   private queue: Proposal[] = [];
   private readonly sent = new BusyMap<number, Proposal>();
+  private readonly admission = new Admission<ClientProposal>((proposal) => this.enter(proposal));
   private nextNumber = 1;
   private earliestDeadlineMs = Infinity;
   private oldestSentTerm: Term = Infinity;
@@ -44,7 +56,7 @@ export class ProposalBook {
   constructor(private readonly countMax: number) {}
 
   get size(): number {
-    return this.queue.length + this.sent.size;
+    return this.queue.length + this.sent.size + this.admission.waiting;
   }
 
   get waiting(): number {
@@ -52,25 +64,45 @@ export class ProposalBook {
   }
 
   /** False when too much is in progress already: the caller answers OVERLOADED. */
-  add(command: Uint8Array, deadlineMs: number, done: ProposalDone, onlyInTerm: Term = 0): boolean {
-    if (this.size >= this.countMax || this.bytes + command.length > BYTES_MAX) return false;
-    this.bytes += command.length;
-    this.queue.push({
+  add(
+    command: Uint8Array,
+    deadlineMs: number,
+    done: ProposalDone,
+    onlyInTerm: Term = 0,
+    sender: Sender | null = null,
+  ): boolean {
+    const proposal: Proposal = {
       number: 0,
       command,
       deadlineMs,
       done,
       onlyInTerm,
+      sender,
       sentTerm: 0,
       sentMs: 0,
       repeated: false,
-    });
+    };
+    if (this.queue.length + this.sent.size >= this.countMax || this.bytes + command.length > BYTES_MAX)
+      return false;
+    if (!isOfClient(proposal)) this.enter(proposal);
+    else if (!this.admission.add(proposal)) return false;
     if (deadlineMs < this.earliestDeadlineMs) this.earliestDeadlineMs = deadlineMs;
     return true;
   }
 
+  private enter(proposal: Proposal): void {
+    this.bytes += proposal.command.length;
+    this.queue.push(proposal);
+  }
+
   /** Takes everything that waits, in order; each has its number for this attempt. What is not sent must be put back. */
   takeWaiting(): Proposal[] {
+    // Each that is dropped makes room for another.
+    while (this.queue.some(isUnwanted)) {
+      const unwanted = this.queue.filter(isUnwanted);
+      this.queue = this.queue.filter((proposal) => !isUnwanted(proposal));
+      for (const proposal of unwanted) this.finish(proposal, { error: UNWANTED });
+    }
     const taken = this.queue;
     if (taken.length === 0) return taken;
     this.queue = [];
@@ -194,7 +226,12 @@ export class ProposalBook {
       if (proposal.deadlineMs <= nowMs) late.push(proposal);
       else if (proposal.deadlineMs < earliest) earliest = proposal.deadlineMs;
     }
+    const unadmitted = this.admission.remove(({ deadlineMs }) => {
+      if (deadlineMs > nowMs) earliest = Math.min(earliest, deadlineMs);
+      return deadlineMs > nowMs;
+    });
     this.earliestDeadlineMs = earliest;
+    for (const { done } of unadmitted) done({ error: why() });
     for (const proposal of late) this.expireOne(proposal, why);
   }
 
@@ -206,6 +243,7 @@ export class ProposalBook {
 
   /** The process ends: what was never sent gets `error`, the rest may still happen. */
   close(error: v1.IErrorDetail): void {
+    for (const { done } of this.admission.remove(() => false)) done({ error });
     const waiting = this.queue;
     this.queue = [];
     for (const proposal of waiting) this.finish(proposal, { error });
@@ -214,6 +252,7 @@ export class ProposalBook {
 
   private finish(proposal: Proposal, result: v1.ICommandResult): void {
     this.bytes -= proposal.command.length;
+    if (isOfClient(proposal)) this.admission.leave(proposal);
     proposal.done(result);
   }
 }

@@ -1,5 +1,6 @@
 import { v1 } from "../wire/index.js";
-import type { ProposeOptions } from "./api.js";
+import { isServable } from "../wire/oldest-version.js";
+import type { ProposeOptions, Sender } from "./api.js";
 import { budgetOf, reserve } from "./budget.js";
 import type { Incoming } from "./member-state.js";
 import { forward, reject } from "./forwarding.js";
@@ -22,7 +23,14 @@ export function propose(
 ): Promise<v1.ICommandResult> {
   const deadlineMs = options?.deadlineMs ?? member.clock.monotonicMs() + member.config.proposeTimeoutMs;
   return new Promise((resolve) => {
-    proposeEncoded(member, v1.Command.encode(command).finish(), deadlineMs, resolve, options?.onlyInTerm);
+    proposeEncoded(
+      member,
+      v1.Command.encode(command).finish(),
+      deadlineMs,
+      resolve,
+      options?.sender,
+      options?.onlyInTerm,
+    );
   });
 }
 
@@ -31,11 +39,12 @@ export function proposeEncoded(
   command: Uint8Array,
   deadlineMs: number,
   done: ProposalDone,
+  sender?: Sender,
   onlyInTerm?: number,
 ): void {
   const { refusal, book } = member;
   if (refusal !== null) return done({ error: refusal });
-  if (!book.add(command, deadlineMs, done, onlyInTerm)) {
+  if (!book.add(command, deadlineMs, done, onlyInTerm, sender)) {
     member.meter.count("proposals_overloaded");
     return done({ error: overloaded(member.config.name, book.size) });
   }
@@ -61,6 +70,8 @@ export function proposeWaiting(member: Member): void {
   if (role.isLeader) {
     if (role.ready && !gathering(member)) append(member, nowMs);
   } else if (role.leaderId !== 0 && nowMs >= passed.refusedUntilMs && member.connected.has(role.leaderId)) {
+    // A leader of an older release is ready below the oldest version, where a member may not know this program's commands.
+    if (!isServable(member.machine.cluster())) return;
     const waiting = book.takeWaiting();
     book.markSent(waiting, role.term, nowMs);
     forward(member, waiting);
@@ -146,7 +157,7 @@ function withinBudget(member: Member, own: Proposal[], others: Incoming[]): [Pro
 function dropGrowth(member: Member, proposals: Proposal[]): Proposal[] {
   if (proposals.length === 0 || !member.deps.diskLow()) return proposals;
   return proposals.filter((proposal) => {
-    const grows = growsState(proposal.command);
+    const grows = growsState(proposal.command, member.machine);
     if (grows) member.book.reject(proposal, lackOfSpace(member));
     return !grows;
   });

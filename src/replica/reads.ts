@@ -1,5 +1,6 @@
 import type { Index } from "../raft/index.js";
 import { HoldfastError } from "../wire/errors.js";
+import { isServable } from "../wire/oldest-version.js";
 import type { Member } from "./member.js";
 
 /**
@@ -14,7 +15,8 @@ export function readBarrier(member: Member, deadlineMs: number): Promise<Index> 
   return read;
 }
 
-/** Asks the core for one position for all reads that wait. */
-export function askForReads({ reads, role, raft }: Member): void {
-  if (reads.hasNew && !reads.paused && role.leaderId !== 0) raft.readIndex(reads.startRound());
+/** Asks the core for one position for all reads that wait. None sees a state below the oldest cluster version. */
+export function askForReads({ reads, role, raft, machine }: Member): void {
+  if (reads.hasNew && !reads.paused && role.leaderId !== 0 && isServable(machine.cluster()))
+    raft.readIndex(reads.startRound());
 }

@@ -1,10 +1,9 @@
 import { sleep } from "../runtime/wait.js";
 import { type Index, type RaftId, type RaftMember, type RaftOptions, restoreRaft } from "../raft/index.js";
 import type { Runtime } from "../runtime/api.js";
-import type { StateMachine, StateView } from "../state/index.js";
+import type { ClaimRecord, StateMachine, StateView } from "../state/index.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
-import type { LockName } from "../wire/named-locks.js";
 import type {
   LeaderInfo,
   MemberChange,
@@ -12,6 +11,7 @@ import type {
   ProposeOptions,
   Replica,
   ReplicaStatus,
+  Sender,
 } from "./api.js";
 import type { ReplicaConfig, ReplicaDeps } from "./deps.js";
 import { losses } from "./forgotten.js";
@@ -115,8 +115,8 @@ export class ReplicaNode implements Replica {
     return propose(this.member, command, options);
   }
 
-  proposeEncoded(command: Uint8Array, deadlineMs: number, done: ProposalDone): void {
-    proposeEncoded(this.member, command, deadlineMs, done);
+  proposeEncoded(command: Uint8Array, deadlineMs: number, done: ProposalDone, sender?: Sender): void {
+    proposeEncoded(this.member, command, deadlineMs, done, sender);
   }
 
   readBarrier(deadlineMs?: number): Promise<Index> {
@@ -147,7 +147,7 @@ export class ReplicaNode implements Replica {
     return this.member.onEvents.add(listener);
   }
 
-  onLockChanges(listener: (changed: readonly LockName[], revision: Index) => void): () => void {
+  onLockChanges(listener: (changed: readonly ClaimRecord[], revision: Index) => void): () => void {
     return this.member.onLocks.add(listener);
   }
 

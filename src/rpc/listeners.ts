@@ -43,7 +43,7 @@ export class Listeners {
         socket.once("close", () => this.sockets.delete(socket));
         onConnection(socket);
       });
-      server.listen({ host, port, backlog: BACKLOG });
+      server.listen({ host: hostToBind(host), port, backlog: BACKLOG });
       try {
         await once(server, "listening");
       } catch (error) {
@@ -88,3 +88,6 @@ export function addressError(what: string, address: string, error: NodeJS.ErrnoE
     error,
   );
 }
+
+/** `::` stands for all addresses. Without a host Node.js binds that, or `0.0.0.0` where the kernel has no IPv6. */
+export const hostToBind = (host: string) => (host === "::" ? undefined : host);

@@ -6,3 +6,6 @@ export const realClock: Clock = {
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
 };
+
+/** The same with a monotonic clock that all threads of the host share. It is slower to read. */
+export const hostClock: Clock = { ...realClock, monotonicMs: () => Number(process.hrtime.bigint()) / 1e6 };

@@ -1,6 +1,5 @@
 import type { Command } from "../wire/decoded.js";
 import type { v1 } from "../wire/index.js";
-import type { LockName } from "../wire/named-locks.js";
 import type { DirtyRecord } from "./row.js";
 import type {
   ClusterRecord,
@@ -47,8 +46,8 @@ export interface ApplyContext {
 export interface Applied {
   readonly result: v1.ICommandResult;
   readonly events: readonly v1.IEvent[];
-  /** Named locks that have got or lost a holder. That is no event, because events are kept, and locks change too often. */
-  readonly changedLocks?: readonly LockName[] | undefined;
+  /** Claims that have got or lost their named lock. That is no event, because events are kept, and locks change too often. */
+  readonly changedLocks?: readonly ClaimRecord[] | undefined;
 }
 
 /**

@@ -8,13 +8,16 @@ import {
   beginAnew,
   defineShare,
   initCluster,
+  noteGroup,
   raiseLevel,
+  resumeGrants,
   setMember,
 } from "./commands/cluster.js";
 import { setBlob, setDisposition } from "./commands/contents.js";
 import { requestDelegation, returnDelegation, useDelegation } from "./commands/delegations.js";
 import { downgradeHandle } from "./commands/downgrades.js";
 import { beginEffect, finishEffect } from "./commands/effects.js";
+import { expireEntry, updateKey } from "./commands/key-entries.js";
 import { dropIntents, removeKeys, reportUnresolved } from "./commands/key-repairs.js";
 import { handOverKey, moveKeys, recallKeys } from "./commands/key-transfers.js";
 import { claimKey, expireKey, releaseKey, storeKey } from "./commands/keys.js";
@@ -37,6 +40,7 @@ import { beginOperation, endOperation, noteFailover, notePauses } from "./comman
 import { continueTakeover, freezeSession, moveSessionCommand, takeoverDone } from "./commands/owners.js";
 import { rejectCall } from "./commands/rejections.js";
 import { retryWoken } from "./retry.js";
+import { groundOf } from "./rules/passing.js";
 import {
   closeSession,
   connectSession,
@@ -74,6 +78,8 @@ const HANDLERS: Handlers = {
   defineShare,
   raiseLevel,
   beginAnew,
+  resumeGrants,
+  noteGroup,
   pauseTakeovers,
   setUser,
   moveVirtualIps,
@@ -109,6 +115,8 @@ const HANDLERS: Handlers = {
   returnDelegation,
   claimKey,
   storeKey,
+  updateKey,
+  expireEntry,
   releaseKey,
   expireKey,
   recallKeys,
@@ -143,6 +151,7 @@ export function dispatch(tx: Tx, command: Command): v1.ICommandResult {
       "the command is empty, or of a kind that this version does not know",
     );
   const handler = HANDLERS[name] as (tx: Tx, command: unknown) => v1.ICommandResult;
+  tx.ground = groundOf(name, command);
   const result = handler(tx, command[name]);
   while (tx.changed.length > 0 || tx.woken.size > 0) {
     breakDirectories(tx);

@@ -7,6 +7,7 @@ import { pendingCloseOf } from "./steps/bulk-close.js";
 import { keyTakeoverCommands } from "./steps/key-takeover.js";
 import { takeoverCommands } from "./steps/takeover.js";
 import type { HandleRow } from "./tables/handle-row.js";
+import { EntryRow } from "./tables/key-entries.js";
 import { LeaseRow } from "./tables/leases.js";
 import { KeyRow } from "./tables/resume-keys.js";
 import type { SessionRow } from "./tables/sessions.js";
@@ -41,6 +42,7 @@ export function dueCommands(store: Store, nowMs: number, limit: number): v1.ICom
 function collect(store: Store, row: TimedRow, nowMs: number, limit: number, commands: v1.ICommand[]): number {
   if (row instanceof LeaseRow) return collectBreak(row, nowMs, commands);
   if (row instanceof KeyRow) return collectKey(row, nowMs, commands);
+  if (row instanceof EntryRow) return collectEntry(row, nowMs, commands);
   if (collectPendingCloses(store, row, limit, commands)) return nowMs;
   if (!row.isOver || row.liveHandles <= limits.closesPerEntryMax)
     return collectSession(row, nowMs, limit, commands);
@@ -101,6 +103,11 @@ function collectKey(key: KeyRow, nowMs: number, commands: v1.ICommand[]): number
   return deadlineMs;
 }
 
+function collectEntry({ of, name, expiresMs }: EntryRow, nowMs: number, commands: v1.ICommand[]): number {
+  if (expiresMs !== 0 && expiresMs <= nowMs) commands.push({ expireEntry: { key: of.key, name, expiresMs } });
+  return expiresMs || Number.POSITIVE_INFINITY;
+}
+
 /** The session itself, or those of its handles whose own deadline has passed. */
 function collectSession(session: SessionRow, nowMs: number, limit: number, commands: v1.ICommand[]): number {
   const r = session.r;
@@ -127,5 +134,6 @@ export function firstLookMs(row: TimedRow): number {
   if (row instanceof LeaseRow)
     return row.r.breaking && !row.r.stored ? row.r.breakDeadlineMs : Number.POSITIVE_INFINITY;
   if (row instanceof KeyRow) return keyEndMs(row);
+  if (row instanceof EntryRow) return row.expiresMs || Number.POSITIVE_INFINITY;
   return row.handles.size === 0 && row.r.connected ? Number.POSITIVE_INFINITY : 0;
 }

@@ -4,6 +4,7 @@ export const Kind = {
   member: 0x02,
   node: 0x03,
   user: 0x04,
+  group: 0x05,
   session: 0x10,
   slot: 0x11,
   handle: 0x20,
@@ -16,6 +17,7 @@ export const Kind = {
   pending: 0x31,
   nameChange: 0x32,
   resumeKey: 0x40,
+  keyEntry: 0x41,
   operation: 0x50,
   failover: 0x51,
 } as const;

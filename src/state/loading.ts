@@ -10,6 +10,7 @@ import type { Store } from "./store.js";
 import { FileTokenRow } from "./tables/file-tokens.js";
 import { HandleRow } from "./tables/handle-row.js";
 import { misfit } from "./tables/small-fields.js";
+import { EntryRow } from "./tables/key-entries.js";
 import { LeaseRow } from "./tables/leases.js";
 import { LockRow } from "./tables/locks.js";
 import { ClaimRow, EndedHolderRow } from "./tables/named-locks.js";
@@ -19,6 +20,7 @@ import {
   EffectRow,
   effectRecord,
   FailoverRow,
+  GroupRow,
   failoverRecord,
   MemberRow,
   memberRecord,
@@ -47,7 +49,7 @@ interface Loaded {
  * state itself (1 KB a handle, and memory that the process did not give back). What comes too early waits.
  */
 export class Loader {
-  /** Stored replies and handles that came before their session. */
+  /** Stored replies and handles that came before their session, and entries before their key. */
   readonly #early: Loaded[] = [];
   /** Handles that hold a lease; it may come after them. */
   readonly #leased: HandleRow[] = [];
@@ -91,7 +93,7 @@ export class Loader {
     for (const record of this.#early) {
       const take = TAKERS[record.key[0] as Kind];
       const row = take(store, record.value);
-      if (row === null) throw damaged("a stored reply or a handle belongs to a session which is not there");
+      if (row === null) throw damaged("a record belongs to a resume key or a session which is not there");
       this.#adopt(row, record);
       yield;
     }
@@ -179,6 +181,11 @@ const TAKERS: Record<Kind, Taker> = {
     store.users.set(row.r.key, row);
     return row;
   },
+  [Kind.group]: (store, value) => {
+    const row = new GroupRow(v1.GroupRecord.decode(value).name);
+    store.groups.add(row.name);
+    return row;
+  },
   [Kind.session]: loadSession,
   [Kind.slot]: loadSlot,
   [Kind.handle]: loadHandle,
@@ -218,6 +225,7 @@ const TAKERS: Record<Kind, Taker> = {
     store.keys.add(row);
     return row;
   },
+  [Kind.keyEntry]: loadEntry,
   [Kind.operation]: (store, value) => {
     const row = new OperationRow(operationRecord(v1.OperationRecord.decode(value)));
     store.operations.set(row.r.id, row);
@@ -260,6 +268,15 @@ function loadSlot(store: Store, value: Uint8Array): Row | null {
   }
   session.slots ??= new Map();
   session.slots.set(row.slot, row);
+  return row;
+}
+
+function loadEntry(store: Store, encoded: Uint8Array): Row | null {
+  const { key, name, value, json, expiresMs } = v1.KeyEntryRecord.decode(encoded);
+  const of = store.keys.byName.get(key);
+  if (of === undefined) return null;
+  const row = new EntryRow(of, name, new Uint8Array(value), json, expiresMs);
+  store.deadlines.schedule(row, firstLookMs(row));
   return row;
 }
 

@@ -1,5 +1,5 @@
 import { hash32, spread52 } from "./hash.js";
-import type { Usage } from "./usage.js";
+import { RECORD_BYTES, type Usage } from "./usage.js";
 
 /** A key and its new value for the disk; null deletes. Keys are bytewise ordered by kind, then id. */
 export interface DirtyRecord {
@@ -23,6 +23,11 @@ export abstract class Row {
   /** What `Usage` has counted for it, and for which file server. */
   countedBytes = 0;
   countedFor = "";
+
+  /** What `Usage` counts for the row, whose record has so many bytes. */
+  memoryOf(encodedBytes: number): number {
+    return encodedBytes + RECORD_BYTES;
+  }
 
   /** Key on disk: one byte for the kind, then the id, in bytewise order. */
   abstract diskKey(): Uint8Array;

@@ -1,10 +1,11 @@
 import { v1 } from "../wire/index.js";
-import { Deadlines } from "./deadlines.js";
+import { Deadlines } from "../wire/deadlines.js";
 import { Journal, type Row } from "./row.js";
 import { EffectTable } from "./tables/effects.js";
 import { FileTokenTable } from "./tables/file-tokens.js";
 import { HandleRow } from "./tables/handle-row.js";
 import { HandleTable } from "./tables/handles.js";
+import type { EntryRow } from "./tables/key-entries.js";
 import { LeaseRow, LeaseTable } from "./tables/leases.js";
 import { NamedLockTable } from "./tables/named-locks.js";
 import { NameTable } from "./tables/names.js";
@@ -27,7 +28,7 @@ import { Usage } from "./usage.js";
 export const FORMAT_VERSION = 1;
 
 /** What may become due. */
-export type TimedRow = SessionRow | LeaseRow | KeyRow;
+export type TimedRow = SessionRow | LeaseRow | KeyRow | EntryRow;
 
 /** All records of the replicated state, with their indexes. */
 export class Store {
@@ -41,6 +42,8 @@ export class Store {
   /** The same of resume keys. Such a node may be up again, under another incarnation. */
   readonly keyTakeovers = new Set<NodeRow>();
   readonly users = new Map<string, UserRow>();
+  /** The names of the groups, whose records never change. */
+  readonly groups = new Set<string>();
   readonly sessions = new SessionTable();
   readonly handles = new HandleTable();
   readonly leases = new LeaseTable();

@@ -3,8 +3,10 @@ import type { v1 } from "../wire/index.js";
 import { type LockName, lockNameOf } from "../wire/named-locks.js";
 import type { EventKind } from "./events.js";
 import { bytesOf, type Id } from "./ids.js";
+import type { Ground } from "./rules/passing.js";
 import type { Store } from "./store.js";
 import type { HandleRow } from "./tables/handle-row.js";
+import type { ClaimRecord } from "./tables/named-locks.js";
 import type { PendingRow } from "./tables/records.js";
 import type { SessionRow } from "./tables/sessions.js";
 import { type Feature, supports } from "./versions.js";
@@ -27,8 +29,10 @@ export class Tx {
   changed: ChangedFile[] = [];
   /** Files in `.locks` whose locks may have ended: named locks wait for those from before cluster version 14. */
   readonly lockFiles: LockName[] = [];
-  /** Named locks that have got or lost a holder. */
-  readonly changedLocks: LockName[] = [];
+  /** Claims that have got or lost their named lock. */
+  readonly changedLocks: ClaimRecord[] = [];
+  /** Of the command that runs now, which may be one of a batch. */
+  ground: Ground | null = null;
 
   constructor(
     readonly store: Store,

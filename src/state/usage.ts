@@ -6,7 +6,7 @@ export const RECORD_BYTES = 640;
 /** How much memory the state takes, by an estimate from each record as it is stored or loaded. */
 export interface StateUsage {
   readonly bytes: number;
-  /** The part of it that is resume keys and their intents. */
+  /** The part of it that is resume keys, with their entries and intents. */
   readonly keyBytes: number;
   /** The same by the server that owns them. */
   readonly keyBytesByServer: ReadonlyMap<string, number>;
@@ -23,7 +23,7 @@ export class Usage implements StateUsage {
   /** `encodedBytes` is null for a record that is deleted. */
   count(row: Row, encodedBytes: number | null): void {
     this.add(row.countedFor, -row.countedBytes);
-    row.countedBytes = encodedBytes === null ? 0 : encodedBytes + RECORD_BYTES;
+    row.countedBytes = encodedBytes === null ? 0 : row.memoryOf(encodedBytes);
     row.countedFor = this.serverOf(row);
     this.add(row.countedFor, row.countedBytes);
   }

@@ -39,6 +39,12 @@ export function reasonProblem(by: { readonly reason: string; readonly requestedB
   return labelProblem("reason", by.reason, true) ?? labelProblem("requested by", by.requestedBy, true);
 }
 
+/** The same for a command with `now`, which lets two holders overlap. */
+export function nowProblem(by: Parameters<typeof reasonProblem>[0] & { readonly now: boolean }): Problem {
+  if (!by.now || by.reason.trim() !== "") return reasonProblem(by);
+  return fail(ErrorCode.INVALID_ARGUMENT, "--now needs a reason", { next: "add --reason TEXT" });
+}
+
 /** A resume key: not empty, of limited length. */
 export function keyProblem(key: string): Problem {
   if (key === "") return fail(ErrorCode.INVALID_ARGUMENT, "the resume key is empty");

@@ -2,6 +2,8 @@
  * The cluster version that each feature needs. Whatever makes a log entry do something that older programs do not know (a new
  * command, a new field, another effect) is a feature, and waits until every member can apply it. Version 1 is all that has no
  * line here. A release adds one version; docs/operating/upgrades.md says what each brings to users.
+ *
+ * Only the state asks for the features up to `OLDEST_LEVEL`, because older logs replay.
  */
 const FEATURES = {
   puts: 2,
@@ -193,18 +195,35 @@ const FEATURES = {
   sharedCertificates: 14,
   /** A member's node registers with its lease, which every coordinator then promises, whatever its own setting. */
   registeredLeases: 14,
+
+  /** A resume key may stand for one request, or expire unless something is stored under it. A draining server can insist on a claim. */
+  passingKeys: 15,
+  /** The owner of a resume key hands it over unasked: to balance the load, or because it leaves. */
+  offeredKeys: 15,
+  /** A resume key has entries and an alarm. A program that only calls the keys' objects inherits no keys. */
+  keyEntries: 15,
+  /** An operator's removal of a key, or close of a named lock, waits for the holder unless it says `now`. */
+  groundsToPassOn: 15,
+  /** A cluster that has lost history ends all holdings, and grants nothing until they have run out. */
+  grantWaits: 15,
+  /** The fencing tokens of a new cluster begin at the date. */
+  datedTokens: 15,
+  /** The state records the groups that it has seen, and each owns the names below its own. */
+  groupNames: 15,
+  /** The share in which named locks were files at cluster version 13 has no locks of its own: they are the plain ones. */
+  formerLockShare: 15,
+  /** The removal of a user also changes the shares that name the user, and leaves a record of the name. */
+  removedUsers: 15,
+  /** A loss of the quorum has a record in the history, and a record keeps its date when a new leader sets the time. */
+  outages: 15,
+  /** The claim to a named lock keeps its session's client name. */
+  claimNames: 15,
 } as const;
 
 export type Feature = keyof typeof FEATURES;
 
 /** The newest cluster version that this program can apply. */
 export const NEWEST_LEVEL: number = Math.max(...Object.values(FEATURES));
-
-/**
- * The oldest cluster version at which a cluster serves, that of release 0.1.0. Only the state asks for the features up to it,
- * because older logs replay.
- */
-export const OLDEST_LEVEL = 9;
 
 /** A cluster, or a member's program. */
 interface Versioned {

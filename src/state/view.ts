@@ -1,3 +1,4 @@
+import { OUTAGE } from "../wire/stored-texts.js";
 import type { Decoded } from "../wire/decoded.js";
 import { v1 } from "../wire/index.js";
 import type { LockName } from "../wire/named-locks.js";
@@ -10,6 +11,7 @@ import { previewReclaim } from "./commands/reclaims.js";
 import { type Id, idOf } from "./ids.js";
 import type { KeyHead } from "./rules/key-items.js";
 import type { HeldLock } from "./rules/lock-conflict.js";
+import type { EntryRow } from "./tables/key-entries.js";
 import { parentKeyOf } from "./steps/changes.js";
 import { isListingCached } from "./steps/early.js";
 import { type FileIo, lockAgainst, preparingOn } from "./steps/file-locks.js";
@@ -74,11 +76,18 @@ export class View {
 
   /** With the hashes: for logins, never for a response. */
   user(key: string): UserRecord | undefined {
-    return this.store.users.get(key)?.r;
+    const record = this.store.users.get(key)?.r;
+    return record?.removed ? undefined : record;
+  }
+
+  /** What remains of a removed user, until the name has another. */
+  removedUser(key: string): UserRecord | undefined {
+    const record = this.store.users.get(key)?.r;
+    return record?.removed ? record : undefined;
   }
 
   *users(): Iterable<UserRecord> {
-    for (const row of this.store.users.values()) yield row.r;
+    for (const row of this.store.users.values()) if (!row.r.removed) yield row.r;
   }
 
   session(id: number): SessionRecord | undefined {
@@ -278,6 +287,11 @@ export class View {
     for (const row of this.store.namedLocks.lockOf(share, name)?.queue ?? []) yield row.r;
   }
 
+  /** True if the cluster has seen a certificate or a server of this group. */
+  hasGroup(name: string): boolean {
+    return this.store.groups.has(name);
+  }
+
   hasLockClaimsOf(processId: Uint8Array): boolean {
     return this.store.namedLocks.byProcess.has(idOf(processId));
   }
@@ -309,9 +323,32 @@ export class View {
     return this.store.keys.byName.get(key)?.toRecord();
   }
 
+  /** The entries of a key from this name on, in the order of their names. */
+  *entriesOfKey(
+    key: string,
+    from = "",
+  ): Iterable<Readonly<Pick<EntryRow, "name" | "value" | "json" | "expiresMs" | "bytes">>> {
+    for (const [, row] of this.store.keys.byName.get(key)?.entries?.from(from) ?? []) yield row;
+  }
+
+  /** The size of one entry, as its key counts it. Zero: there is no such entry. */
+  entryBytes(key: string, name: string): number {
+    return this.store.keys.byName.get(key)?.entries?.get(name)?.bytes ?? 0;
+  }
+
   /** All keys, or those of one owner, without a record made for each: for looking for a few among many. */
   keyHeads(node = ""): Iterable<KeyHead> {
     return node === "" ? this.store.keys.byName.values() : this.store.keys.ofOwner(node);
+  }
+
+  /** The keys of these owners from this name on, in the order of their names. To be used up before the next command. */
+  keysInOrder(owners: readonly string[], from: string): Iterable<KeyHead> {
+    return this.store.keys.inOrder(owners, from);
+  }
+
+  /** How many of a server's keys stand for one request. */
+  requestKeysOf(node: string): number {
+    return this.store.keys.requestsOf(node);
   }
 
   effectsOfKey(key: string): EffectRecord[] {
@@ -360,7 +397,12 @@ export class View {
   }
 
   *failovers(): Iterable<FailoverRecord> {
-    for (const row of this.store.failovers.values()) yield row.r;
+    for (const row of this.store.failovers.values()) if (row.r.kind !== OUTAGE) yield row.r;
+  }
+
+  /** The losses of the quorum. They share their ids and their limit with the failovers. */
+  *outages(): Iterable<FailoverRecord> {
+    for (const row of this.store.failovers.values()) if (row.r.kind === OUTAGE) yield row.r;
   }
 
   slot(sessionId: number, slot: number): v1.ISlotRecord | undefined {

@@ -1,4 +1,4 @@
-/** The test kit: conformance suites, and a share in memory. Nothing here runs in production. */
+/** The test kit: a cluster in the test's process, conformance suites, and a share in memory. Nothing here runs in production. */
 export { CommandRecorder } from "./command-recorder.js";
 export {
   fileServerConformance,
@@ -7,6 +7,8 @@ export {
   type RunningServer,
   type StopPoint,
 } from "./file-server-conformance.js";
+export { startCluster } from "./local-cluster.js";
+export type { LocalCluster, LocalServer } from "./local-cluster-api.js";
 export { MemoryShare } from "./memory/memory-share.js";
 export * from "./memory/memory-vfs.js";
 export {

@@ -15,7 +15,7 @@ function rejected(): Promise<never> {
   );
 }
 
-/** The built-in share. Every lock file exists and is empty, so all nodes agree on it without any storage. */
+/** The built-in share, for the handles that holders have kept since cluster version 13. Every lock file exists and is empty, so all nodes agree on it without any storage. */
 export const emptyFiles: Vfs = {
   stat: async (path) => statOf(path),
   statAll: async (path, names) => names.map((name) => statOf(path === "" ? name : `${path}/${name}`)),

@@ -1,7 +1,7 @@
 /**
  * The POSIX attributes of a symbolic link, FIFO or socket that has no owner record yet (owner-records.ts). `.holdfast/owners/INODE` is a
  * symbolic link with the text `FILE-ID:MODE:UID:GID`, which one system call writes whole. A copy of the share has other inode numbers,
- * so a file has only such a record below cluster version 12, and on storage without extended attributes.
+ * so a file has only such a record if a release before 0.4.0 has made it, and on storage without extended attributes.
  */
 import type { BigIntStats } from "node:fs";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";

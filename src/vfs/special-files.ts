@@ -59,13 +59,12 @@ export async function withOwner(vfs: NamedVfs, name: string, stat: VfsStat): Pro
 
 /**
  * Changes the POSIX attributes of the special file at `path`, which is pinned under `name`. Even without a change, a file that has only
- * an inode record gets its owner record. `isPortable`: all nodes know owner records.
+ * an inode record gets its owner record.
  */
 export async function setOwner(
   vfs: NamedVfs,
   { path, name, stats }: { readonly path: string; readonly name: string; readonly stats: BigIntStats },
   { labels = {}, resetsLabels }: VfsAttributes,
-  isPortable: boolean,
 ): Promise<void> {
   const { fileId, mode: stored } = toVfsStat(stats);
   if (resetsLabels) {
@@ -77,7 +76,7 @@ export async function setOwner(
   const before = own ?? ofInode;
   const { mode = before.mode ?? stored, uid = before.uid, gid = before.gid } = labels;
   const after = { mode, uid, gid };
-  const hasRecord = own !== null || (isPortable && (await keepsOwnerRecords(vfs)));
+  const hasRecord = own !== null || (await keepsOwnerRecords(vfs));
   if ((labels.mode ?? labels.uid ?? labels.gid) === undefined) {
     if (hasRecord && own === null && uid !== undefined) await writeOwnerRecord(vfs, path, after, true);
     return;

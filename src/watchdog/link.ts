@@ -17,6 +17,7 @@ export class WatchdogLink {
   private readonly path: string;
   private readonly endLooks: () => void;
   private socket: Socket | null = null;
+  private isConnected = false;
   private said = "";
   /** When it was there last; null: never. */
   private seenMs: number | null = null;
@@ -48,12 +49,16 @@ export class WatchdogLink {
     const socket = connect(this.path);
     this.socket = socket;
     socket.unref();
-    socket.once("connect", () => this.say());
+    socket.once("connect", () => {
+      this.isConnected = true;
+      this.say();
+    });
     // None is there: the node lives on its lease alone.
     socket.on("error", () => socket.destroy());
     socket.once("close", () => {
       if (this.said !== "") this.seenMs = performance.now();
       this.socket = null;
+      this.isConnected = false;
       this.said = "";
     });
   }
@@ -68,7 +73,8 @@ export class WatchdogLink {
   }
 
   private say(): void {
-    if (this.socket === null || this.socket.connecting) return;
+    // A socket whose connect has failed is not `connecting` either, until it closes.
+    if (this.socket === null || !this.isConnected) return;
     const word = JSON.stringify(this.word());
     if (word === this.said) return;
     this.said = word;

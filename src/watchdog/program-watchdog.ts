@@ -1,7 +1,6 @@
-import { spawn } from "node:child_process";
 import type { Socket } from "node:net";
 import { resolve } from "node:path";
-import { fileURLToPath } from "node:url";
+import { linkToWatchdog } from "./program-link.js";
 import { type Certificates, lineOf, type NodeWord } from "./protocol.js";
 
 /** Reports the end of this process to the cluster, from outside of it. */
@@ -16,10 +15,11 @@ type Part = keyof Certificates;
 /** A client's certificates, each as a text or a file. */
 export type Tls = Readonly<Partial<Record<Part, string | Uint8Array> & Record<`${Part}File`, string>>>;
 
-/** What the one watchdog of this process has to know, by secret. */
+/** What this thread has to tell the watchdog, by secret. */
 const words = new Map<string, NodeWord>();
 const warnings = new Set<string>();
-let input: Socket | null = null;
+let link: Socket | null = null;
+let isLinking = false;
 
 /** The watchdog for clients with these certificates. Its process starts with the first order. */
 export function programWatchdog(tls: Tls | undefined, tell = tellProcess): Watchdog {
@@ -48,35 +48,22 @@ function tellProcess(word: NodeWord): void {
   const isCancelled = word.coordinators.length === 0;
   if (isCancelled) words.delete(word.secret);
   else words.set(word.secret, word);
-  if (input !== null) input.write(lineOf(word));
-  else if (!isCancelled) start();
+  if (link !== null) link.write(lineOf(word));
+  else if (!isCancelled && !isLinking) start();
 }
 
 function start(): void {
-  if (process.platform === "win32") return warnOfTimeout("Windows does not tell a child of its parent's end");
-  if (process.pid === 1) return warnOfTimeout("the kernel ends it together with a container's first process");
-  try {
-    const program = fileURLToPath(new URL("program-watchdog-main.js", import.meta.url));
-    const child = spawn(process.execPath, [program, String(process.pid)], {
-      stdio: ["pipe", "ignore", "ignore"],
-      detached: true,
-      cwd: "/",
-      // Debuggers and agents that are meant for the program stay out.
-      env: { ...process.env, NODE_OPTIONS: "" },
+  isLinking = true;
+  linkToWatchdog((socket) => {
+    link = socket.unref().resume();
+    link.write([...words.values()].map(lineOf).join(""));
+    link.once("close", () => {
+      link = null;
+      warnOfTimeout("its process has ended");
     });
-    const own = child.stdin as Socket | undefined;
-    const ended = (why: string) => {
-      if (input === own) input = null;
-      warnOfTimeout(why);
-    };
-    child.on("error", (error) => ended(`it could not be started (${error.message})`));
-    child.on("exit", (code, signal) => ended(`${program} has ended with ${signal ?? `exit code ${code}`}`));
-    child.unref();
-    input = own?.on("error", () => {}).unref() ?? null;
-    input?.write([...words.values()].map(lineOf).join(""));
-  } catch (error) {
-    warnOfTimeout(`it could not be started (${(error as Error).message})`);
-  }
+  })
+    .catch((error: unknown) => warnOfTimeout((error as Error).message))
+    .finally(() => (isLinking = false));
 }
 
 /** Files are read when the report is sent, so a certificate may be renewed until then. */

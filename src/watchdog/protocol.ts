@@ -1,5 +1,5 @@
-import { openSync } from "node:fs";
-import { join } from "node:path";
+import { openSync, rmSync } from "node:fs";
+import { dirname, join } from "node:path";
 
 /** What a node or a program tells its watchdog: all that it takes to report its end without it. */
 export interface NodeWord {
@@ -25,7 +25,16 @@ export function lineOf(word: NodeWord): string {
 }
 
 /** The kernel takes socket paths of so many bytes. */
-const SOCKET_PATH_MAX = 100;
+export const SOCKET_PATH_MAX = 100;
+
+/** Removes the socket of a program's watchdog, with its directory. */
+export function removeSocket(path: string): void {
+  try {
+    rmSync(dirname(path), { recursive: true, force: true });
+  } catch {
+    // The program has changed its user. Its name is never used again.
+  }
+}
 
 /** There with a 1 from the end of a node to its next start: keepalived watches it (deploy/keepalived.conf). */
 export const endedFile = (directory: string): string => join(directory, "ended");

@@ -34,11 +34,6 @@ const STATUS_BY_CODE = new Map<ErrorCode, status>([
   [ErrorCode.END_OF_FILE, status.OUT_OF_RANGE],
 ]);
 
-/** Whether a code travels as UNAVAILABLE, which gRPC's own retry covers. */
-export function isUnavailable(code: ErrorCode): boolean {
-  return grpcStatus(code) === status.UNAVAILABLE;
-}
-
 const NOT_FOUND_CODES = new Set<ErrorCode>([
   ErrorCode.UNKNOWN_NODE,
   ErrorCode.UNKNOWN_SESSION,
@@ -83,6 +78,20 @@ export function toServiceError(thrown: unknown): Partial<ServiceError> {
   const advice = sendableNext(detail.next ?? "", encodedBytes);
   const next = advice === "" ? "" : `. Next: ${advice}`;
   return { code: grpcStatus(error.code), details: `${error.codeName}: ${message}${next}`, metadata };
+}
+
+/** The status of `toServiceError`, for a call on a stream that goes on. */
+export function toFailure(thrown: unknown): { code: number; message: string } {
+  const { code, codeName, message, extras } = HoldfastError.from(thrown);
+  const next = extras.next ? `. Next: ${extras.next}` : "";
+  return { code: grpcStatus(code), message: `${codeName}: ${message}${next}`.toWellFormed() };
+}
+
+/** gRPC's own retry covers UNAVAILABLE alone, and so do the programs on Locks and Keys. */
+export function retryable(thrown: unknown): HoldfastError {
+  const error = HoldfastError.from(thrown);
+  const passes = error.code === ErrorCode.OVERLOADED || error.code === ErrorCode.DEADLINE_EXCEEDED;
+  return passes ? new HoldfastError(ErrorCode.NOT_READY, error.message, error.extras) : error;
 }
 
 /** Advice with quotes is sent whole or not at all: cut, a quoted name could become a command of its own. */

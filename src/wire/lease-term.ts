@@ -1,9 +1,16 @@
+import { limits } from "./limits.js";
+
 /** How often a file node reads which coordinators vote. */
 export const MEMBERS_EVERY_MS = 2000;
 /** The cause that a stopping node gives for its own NodeDown. */
 export const LEAVING = "orderly stop";
 /** Heartbeats whose answers still count. */
 const HEARTBEATS_KEPT = 64;
+
+/** What a server takes off its lease. It is for clocks that run at different rates, so it grows with the lease. */
+export function serverMarginMs(leaseMs: number): number {
+  return (leaseMs * limits.leaseMarginMsDefault) / limits.leaseMsDefault;
+}
 
 /** The grants in one configuration. */
 interface Grants {

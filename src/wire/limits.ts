@@ -21,8 +21,27 @@ export const limits = {
   pieceBytesMax: 1024 * 1024,
   /** One command in the log. */
   commandBytesMax: 1024 * 1024,
+  /** Commands of its clients that a node has on their way into the log. Every other command may have to wait behind them. */
+  logWindowCommands: 256,
+  /** The same in bytes. The last command may exceed it. */
+  logWindowBytes: 128 * 1024,
+  /** What a call counts for in a queue or in the library's window, besides its bytes. */
+  callOverheadBytes: 1024,
+  /** Calls that the library has in flight, of each kind. The last one may exceed it. */
+  sendWindowBytes: 512 * 1024,
+  /** Calls of one stream without a response, before the node reads no more. The library's windows fit, so its pings are read. */
+  streamBytesMax: 4 * 1024 * 1024,
+  /** Commands without a response, of one client and of all clients of a node. Beyond them, a client that has a queue gets OVERLOADED. */
+  clientQueueBytesMax: 8 * 1024 * 1024,
+  nodeQueueBytesMax: 32 * 1024 * 1024,
   /** Opaque state under a resume key. */
   keyStateBytesMax: 64 * 1024,
+  /** The value of one entry of a resume key. Its name has the limit of a key. */
+  entryBytesMax: 64 * 1024,
+  /** All entries of a resume key, as `entryBytes` counts them. */
+  keyEntriesBytesMax: 8 * 1024 * 1024,
+  /** What one update puts and deletes, counted in the same way. It fits a command. */
+  updateBytesMax: 1_000_000,
   /** A resume key, in UTF-8 bytes. */
   keyBytesMax: 512,
   /** Opaque blob of an access protocol on a handle. */
@@ -83,6 +102,8 @@ export const limits = {
   /** Holders and waiters of all named locks, with the holders that have ended within `endedHolderMs`. */
   lockHoldersMax: 2_000_000,
   waitersPerNameMax: 10_000,
+  /** Acquires that wait on one stream of Locks. */
+  waitersPerStreamMax: 10_000,
   lockValueBytesMax: 1_024,
   observersPerSessionMax: 1_000,
   /** An observer that reads slower than its lock changes loses the oldest changes beyond these. */
@@ -91,6 +112,8 @@ export const limits = {
   claimsEndedPerEntry: 1_000,
   /** For so long after its release or loss, a holder of a named lock does not get it again. */
   endedHolderMs: 60_000,
+  /** For so long after an operator has asked for it, the owner's hand-over of a resume key deletes the key. */
+  keyRemovalMs: 3_000,
   holdersForgottenPerEntry: 2_000,
   /** For so long a waiter whose caller has gone keeps its place. */
   awayWaiterMs: 5_000,
@@ -120,6 +143,7 @@ export const limits = {
   leaseHeartbeatMsDefault: 200,
   leaseMarginMsDefault: 100,
   /** The node lease that a foreign file server may choose. */
+  serverLeaseMsDefault: 10_000,
   serverLeaseMsMin: 1_000,
   serverLeaseMsMax: 60_000,
   /** How far the clocks of two hosts may be apart. NFS clients cache no file that was changed within this and a tick. */

@@ -1,3 +1,4 @@
+import { ErrorCode, HoldfastError } from "./errors.js";
 import type { v1 } from "./index.js";
 import { limits } from "./limits.js";
 
@@ -13,6 +14,9 @@ interface Time {
 export class LockObservation {
   readonly #changes: v1.ILockView[] = [];
   #latest: v1.ILockView | null = null;
+  /** Of the first view that had one. Nodes of earlier releases send none. */
+  #lineage = "";
+  #isOfFormerCluster = false;
   #lookAtMs = Number.NEGATIVE_INFINITY;
   #wake = () => {};
   isOver = false;
@@ -21,6 +25,9 @@ export class LockObservation {
 
   /** Takes a response or a notice, which may be late, or come from a node that is behind. */
   heard(view: v1.ILockView): void {
+    this.#lineage ||= view.lineage ?? "";
+    if (view.lineage && view.lineage !== this.#lineage) this.#isOfFormerCluster = true;
+    if (this.#isOfFormerCluster) return this.#wake();
     const latest = this.#latest;
     if ((view.position ?? 0) < (latest?.position ?? 0)) return;
     this.#latest = view;
@@ -44,6 +51,7 @@ export class LockObservation {
   async *changes(look: () => Promise<v1.ILockView | null>): AsyncGenerator<v1.ILockView> {
     const { clock } = this.runtime;
     while (!this.isOver) {
+      if (this.#isOfFormerCluster) throw anotherCluster();
       const change = this.#changes.shift();
       if (change !== undefined) yield change;
       else if (clock.monotonicMs() < this.#lookAtMs) await this.#pause();
@@ -72,4 +80,12 @@ export class LockObservation {
       view.then(resolve, reject);
     });
   }
+}
+
+function anotherCluster(): HoldfastError {
+  return new HoldfastError(
+    ErrorCode.PRECONDITION_FAILED,
+    "another cluster has taken the place of the one in which this lock was observed",
+    { next: "count on no holder, connect again, and observe it again" },
+  );
 }

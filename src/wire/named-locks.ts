@@ -1,8 +1,7 @@
 /** The names, holders and timeouts of named locks, for the library, the command and the Locks service alike. */
 import { hash } from "node:crypto";
-import { access } from "./access.js";
 import { ErrorCode, errorDetail, HoldfastError } from "./errors.js";
-import { v1 } from "./index.js";
+import type { v1 } from "./index.js";
 import { limits } from "./limits.js";
 import { utf8Bytes } from "./text.js";
 
@@ -20,12 +19,6 @@ export const OUTDATED_LOCKER = errorDetail(
   ErrorCode.NOT_SUPPORTED,
   "named locks are no longer files, and this program still takes them as files",
   { next: "update the holdfast command or library that it uses, and take the lock by its name" },
-);
-
-export const VALUES_NEED_14 = errorDetail(
-  ErrorCode.NOT_SUPPORTED,
-  "only a named lock has a value, from cluster version 14 on",
-  { next: "update all nodes, and use a name that does not begin with SHARE:/" },
 );
 
 /** What a name stands for. `share` is empty for a plain name. */
@@ -64,16 +57,6 @@ export function lockPath(name: string): string {
 export function lockNameOf(path: string): string | null {
   const name = path.startsWith(LOCK_PATH_PREFIX) ? path.slice(LOCK_PATH_PREFIX.length) : null;
   return name?.includes("/") ? null : name;
-}
-
-/** Throws OBJECT_NAME_INVALID for a name that needs cluster version 14. */
-export function lockFilePath(name: string): string {
-  if (name !== "." && name !== ".." && /^[^/:\\]+$/.test(name)) return lockPath(name);
-  throw new HoldfastError(
-    ErrorCode.OBJECT_NAME_INVALID,
-    `the lock name ${JSON.stringify(name.slice(0, 80))} needs cluster version 14`,
-    { next: "update all nodes, or use a name without slashes and colons" },
-  );
 }
 
 /** Throws INVALID_ARGUMENT. `field`: what the caller calls the timeout. */
@@ -129,14 +112,10 @@ export interface LockChannel {
 /** The named locks of the cluster, at one node. */
 export interface LockService {
   connect(caller: LockCaller, notify: (notice: v1.ILockNotice) => void): LockChannel;
-  /** True below cluster version 14, and for a holder of the Locks service from that time: its lock is a file's. */
-  usesLockFile(principal: string, holder: v1.ILockHolder): boolean;
-  /** Resolves when this node has applied all that is committed. */
-  readBarrier(): Promise<unknown>;
 }
 
-/** The ids of a holder. Only its principal can make them, so no other can renew or release its lock. */
-export function holderIds(principal: string, { name, holder }: v1.ILockHolder) {
+/** The id of a holder. Only its principal can make it, so no other can renew or release its lock. */
+export function holderId(principal: string, { name, holder }: v1.ILockHolder): Uint8Array {
   if (!holder || utf8Bytes(holder) > limits.labelBytesMax)
     throw new HoldfastError(
       ErrorCode.INVALID_ARGUMENT,
@@ -146,32 +125,12 @@ export function holderIds(principal: string, { name, holder }: v1.ILockHolder) {
       },
     );
   const digest = hash("sha512", JSON.stringify([principal, name ?? "", holder]), "buffer");
-  return {
-    id: digest.subarray(32, 48),
-    sessionId: 2 ** 52 + Number(digest.readBigUInt64BE(0) >> 12n),
-    clientGuid: digest.subarray(16, 32),
-  };
+  return digest.subarray(32, 48);
 }
 
 /** Every client sees this name, and the whole `holder` would let those of the same principal release the lock. */
 export function holderName(holder: string): string {
   return `holder ${holder.slice(0, Math.min(8, holder.length >> 1)).toWellFormed()}...`;
-}
-
-/** The open of a lock's file. `puts_only` makes the handle persistent on every share. */
-export function lockOpen(share: string, path: string, isNamed: boolean): v1.IOpenRequest {
-  return {
-    share,
-    path,
-    desiredAccess: access.readData | access.writeData | access.readAttributes,
-    // A second file under the same name would be a second lock.
-    shareMode: { read: true, write: true, delete: !isNamed },
-    disposition: v1.Disposition.OPEN_IF,
-    kind: v1.HandleKind.PERSISTENT,
-    putsOnly: true,
-    locksOnly: true,
-    namedLock: isNamed,
-  };
 }
 
 /** How long a holder may count on a timeout, from when it sent a request. The rest allows for late timers and for clocks that drift. */

@@ -149,6 +149,7 @@ export const EVENTS: readonly Rewording[] = [
   ["its turn at {file}"],
   ["the delegation of {file}"],
   ["the recall of the delegation of {file}"],
+  ["the return of the NFS delegation of {file}"],
   // A foreign file server's operation may name no file.
   ["effect {} on {text}", "file system operation {} on {text}"],
   ["effect {}: {text}", "file system operation {}: {text}"],

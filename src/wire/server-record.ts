@@ -10,3 +10,10 @@ export function groupOf({ labels }: v1.INodeRecord): string {
 export function certificateOf({ certificate, name }: v1.INodeRecord): string {
   return certificate || (name ?? "");
 }
+
+export const KEYS_SERVICE_LABEL = { service: "Keys" } as const;
+
+/** Such a server takes no forwarded requests and no calls of objects, and fires no alarms. */
+export function usesKeysService({ labels }: v1.INodeRecord): boolean {
+  return labels?.["service"] === KEYS_SERVICE_LABEL.service;
+}

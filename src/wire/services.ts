@@ -84,7 +84,9 @@ export const services = {
     Renew: [v1.RenewRequest, v1.RenewReply],
     Release: [v1.ReleaseRequest, v1.ReleaseReply],
     Observe: [v1.ObserveRequest, v1.ObserveReply, "server"],
+    Stream: [v1.LocksRequest, v1.LocksReply, "both"],
   }),
+  Keys: service("Keys", { Serve: [v1.KeysRequest, v1.KeysReply, "both"] }),
   Admin: service("Admin", {
     GetStatus: [v1.GetStatusRequest, v1.NodeState],
     ListNodes: [v1.ListRecordsRequest, v1.ListNodesReply],
@@ -100,6 +102,7 @@ export const services = {
     Transfer: [v1.TransferRequest, v1.OperationRecord],
     FindLocksAndKeys: [v1.FindRequest, v1.FindReply],
     GetLock: [v1.GetLockRequest, v1.NamedLockState],
+    ResumeGrants: [v1.ResumeGrants, v1.CommandResult],
     RecallLock: [v1.RecallLock, v1.CommandResult],
     CancelOperation: [v1.OperationRequest, v1.OperationRecord],
     ScheduleNode: [v1.ScheduleNode, v1.CommandResult],

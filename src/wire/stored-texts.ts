@@ -36,3 +36,6 @@ const EVICTED = "evicted ";
 export const evictionReason = (mounts: string): string => EVICTED + mounts;
 
 export const isEviction = ({ reason }: { readonly reason: string }): boolean => reason.startsWith(EVICTED);
+
+/** The kind of the record of a lost quorum. */
+export const OUTAGE = "outage";

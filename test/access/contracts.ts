@@ -18,5 +18,5 @@ interface Descriptor {
 /** The fields of a message, as the generated code calls them. */
 export function fieldsOf(message: string): string[] {
   const { type } = contracts[`holdfast.v1.${message}`] as MessageTypeDefinition<object, object>;
-  return (type as Descriptor).field.map(({ name }) => name);
+  return (type as Descriptor).field.map(({ name }) => name.replace("securityDescriptor", "descriptor"));
 }

@@ -30,7 +30,7 @@ describe("the authorization table", () => {
 
   it("has a row for each log command, query, file request, field of an open and SMB command", () => {
     same(COMMANDS, fieldsOf("Command"));
-    same(QUERIES, fieldsOf("StateQuery"), ["stale", "keyGroup"]);
+    same(QUERIES, fieldsOf("StateQuery"), ["stale", "keyGroup", "entries"]);
     same(FILE_REQUESTS, fieldsOf("FileRequest"), [
       "id",
       "context",

@@ -15,7 +15,10 @@ function rig(...responses: readonly (ErrorCode | null)[]) {
     world.asked.push(command);
     return Promise.resolve(code === null ? { handle: record } : { error: errorDetail(code, "refused") });
   };
-  const replica = { propose, state: { handle: () => record } } as unknown as Replica;
+  const replica = {
+    propose,
+    state: { handle: () => record, lockClaim: () => undefined },
+  } as unknown as Replica;
   const parts = {
     replica,
     clock: { monotonicMs: () => world.nowMs, wallMs: () => 0 },
@@ -26,13 +29,22 @@ function rig(...responses: readonly (ErrorCode | null)[]) {
     world.nowMs += ms;
     return Promise.resolve();
   };
-  const close = () => closeHandle(parts, { handleId: new Uint8Array(16), reason: "stuck" }, sleep);
+  const close = (now = false) =>
+    closeHandle(parts, { handleId: new Uint8Array(16), reason: "stuck", ...(now && { now }) }, sleep);
   return { world, close, record };
 }
 
 const isCode = (code: ErrorCode) => (error: unknown) => error instanceof HoldfastError && error.code === code;
 
 describe("an operator closes a handle", () => {
+  it("that holds the lock of a file only with now, since its holder cannot be revoked", async () => {
+    const { world, close, record } = rig(null);
+    Object.assign(record, { locksOnly: true, locks: [{}] });
+    await assert.rejects(close(), isCode(ErrorCode.PRECONDITION_FAILED));
+    assert.deepEqual(world.asked, []);
+    await close(true);
+  });
+
   it("at once where nobody has it in use", async () => {
     const { world, close, record } = rig(null);
     assert.deepEqual((await close()).handle, record);

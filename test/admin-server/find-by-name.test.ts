@@ -72,6 +72,15 @@ describe("the search for locks and keys", function () {
     assert.deepEqual([keysFound, names], [1, []]);
   });
 
+  it("finds a lock by its long form, and by a name with a space behind it", async () => {
+    world.ok({ acquireLock: { claim: { id: guid("of ca"), share: "ca", name: "cron", timeoutMs: 5_000 } } });
+    const found = async (text: string) => (await find(text)).locks?.map(({ lock }) => lock?.name)[0];
+    assert.equal(await found("ca:/.locks/cron"), "cron");
+    assert.equal(await found(".cluster:/.locks/job/7"), "job/7");
+    assert.equal(await found(".cluster:/.locks/cron"), undefined);
+    assert.equal(await found("cron "), "cron");
+  });
+
   it("finds a name in any Unicode form, and by a part that ends with a sigma", async () => {
     const spellings = ["cafe\u0301", "caf\u00e9"];
     for (const name of [...spellings, "ΟΔΟΣΑ"]) {

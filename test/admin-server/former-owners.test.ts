@@ -19,6 +19,7 @@ describe("the record of a transfer", () => {
     const state = {
       cluster: () => ({ zeroWallMs: Date.parse("2026-03-01") }),
       failovers: () => [new v1.FailoverRecord(record)],
+      outages: () => [],
       operations: () => (items === null ? [] : [{ id: "op", items }]),
     } as unknown as StateView;
     return new v1.FailoverRecord(listFailovers(state, {}).failovers?.[0]);

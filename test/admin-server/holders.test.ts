@@ -11,8 +11,8 @@ import { NfsWorld } from "../protocols/nfs/world.js";
 
 describe("who holds a file", () => {
   let world: NfsWorld;
-  async function start(version?: number): Promise<void> {
-    world = await NfsWorld.start(version);
+  async function start(): Promise<void> {
+    world = await NfsWorld.start();
     world.export("demo", { modes: true, nfs: [{ from: "192.0.2.0/24", squash: "none" }] });
     const client = (await world.mount()).as(0);
     const team = await client.mkdir("team");
@@ -43,10 +43,5 @@ describe("who holds a file", () => {
       const stored = v1.HandleRecord.decode(v1.HandleRecord.encode({ uid: uid ?? null }).finish());
       assert.equal(HandleRow.fromRecord(stored, { r: { id: 1 } } as SessionRow).toRecord(false).uid, uid);
     }
-  });
-
-  it("is the export's principal below cluster version 12", async () => {
-    await start(11);
-    assert.deepEqual(await holders("team"), ["nfs:sys team/plan"]);
   });
 });

@@ -2,7 +2,7 @@
  * A client that makes random calls on a few names which others use too, and records them for `file-system-model.ts`. It calls the
  * library's public methods, and builds a request only for what the library does not offer.
  */
-import { stateOf } from "../../src/client/handle.js";
+import { stateOf } from "../../src/client/files/handle.js";
 import {
   Access,
   ErrorCode,

@@ -22,6 +22,7 @@ import { type Target, type Visit, visitsOf } from "../../src/cli/deploy/rollout/
 import { Authority } from "../../src/cli/certs/authority.js";
 import { checkConfig } from "../../src/node/config.js";
 import { condition, type ConditionCode } from "../../src/wire/conditions.js";
+import { OLDEST_LEVEL } from "../../src/wire/oldest-version.js";
 
 const [OLD, NEW] = ["0.9.0+aaaa", "0.10.0+bbbb"];
 const hostAt = (i: number): PlannedHost => ({
@@ -265,6 +266,7 @@ describe("holdfast deploy on a running cluster", () => {
       role: "follower",
       leader: "n1",
       build: NEW,
+      level: OLDEST_LEVEL,
       uptimeMs: 1_000,
     }));
     visited = [];

@@ -31,7 +31,7 @@ import { type CliContext, makeContext } from "../../src/cli/context.js";
 import { acl } from "../../src/cli/files/acl.js";
 import { chmod, chown, listLong, mkdirOwned, restoreFile } from "../../src/cli/files/as-operator.js";
 import { useSecurity } from "../../src/admin/endpoint.js";
-import { clientSecurity } from "../../src/client/grpc-network.js";
+import { clientSecurity } from "../../src/client/connection/grpc-network.js";
 import { AS_OPERATOR } from "../../src/wire/caller.js";
 import { noSecurity } from "../../src/wire/channels.js";
 import { v1 } from "../../src/wire/index.js";

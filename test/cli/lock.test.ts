@@ -25,6 +25,12 @@ describe("the words of holdfast lock", () => {
       assert.throws(() => check(line), /the name of the lock is missing/, line);
   });
 
+  it("have no name that only looks like another", () => {
+    for (const name of ["a\r", "a ", " a", "a\u00a0", "a\tb"])
+      assert.throws(() => checkWords(name, ["true"], ["lock", name, "--", "true"]), /white space at an end/);
+    checkWords("a b", ["true"], ["lock", "a b", "--", "true"]);
+  });
+
   it("may repeat the name and -- in the command", () => {
     for (const line of ["a echo hi", "echo -- echo", "a --shared -- git log -- a", "a -- a -- a"])
       check(line);
@@ -42,10 +48,14 @@ describe("a command under a lock", function () {
   let file = "";
   const wrappers: ChildProcess[] = [];
   let said: string[] = [];
-  const guarded = (words: string[], lock: HeldLock, lifeMs: number) => {
+  const guarded = async (words: string[], lock: HeldLock, lifeMs: number) => {
     const guard = new Guard();
     const command = { words, descriptors: [], say: (line: string) => said.push(line) };
-    return runGuarded(command, lock, lifeMs, guard).finally(() => guard.close());
+    try {
+      return await runGuarded(command, lock, lifeMs, guard);
+    } finally {
+      await guard.close();
+    }
   };
   beforeEach(() => {
     said = [];

@@ -1,12 +1,14 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
+import { rejectOlderNodes } from "../../src/cli/deploy/older-nodes.js";
 import { LOOK_MS, type NodeRow, rollingUpgrade, untilHealthy } from "../../src/cli/deploy/upgrade.js";
-import { condition } from "../../src/wire/conditions.js";
+import type { HoldfastError } from "../../src/wire/errors.js";
+import { OLDEST_LEVEL } from "../../src/wire/oldest-version.js";
 
 type Row = { -readonly [Key in keyof NodeRow]: NodeRow[Key] };
 
-const DOWN = { error: "connection refused", health: "unreachable", build: "", uptimeMs: null };
-const BACK = { error: null, health: "ok", build: "new", uptimeMs: 1 };
+const DOWN = { error: "connection refused", health: "unreachable", build: "", level: null, uptimeMs: null };
+const BACK = { error: null, health: "ok", build: "new", level: OLDEST_LEVEL, uptimeMs: 1 };
 
 describe("a rolling upgrade", () => {
   let rows: [Row, Row, Row];
@@ -19,6 +21,7 @@ describe("a rolling upgrade", () => {
       address: `${node}:7401`,
       role,
       build: "old",
+      level: OLDEST_LEVEL,
       errors: [],
       conditions: [],
       uptimeMs: 1_000,
@@ -62,13 +65,21 @@ describe("a rolling upgrade", () => {
     assert.deepEqual(begun, []);
   });
 
-  it("touches nothing while a node has a setting that the new release rejects", async () => {
-    rows[0].conditions = [
-      condition("SETTING_IGNORED", "nfs.delegations: all means read, since write delegations can lose data"),
-    ];
-    rows[1].conditions = [condition("SETTING_IGNORED", "share a: newFileMode has no effect without modes")];
-    await assert.rejects(upgrade(), /configuration of n1 has nfs\.delegations: all/);
+  it("touches nothing beside a node of 0.5.0, and names both ways, also while the cluster is not healthy", async () => {
+    Object.assign(rows[0], { build: "0.5.0+0ebd923b", level: 13 });
+    Object.assign(rows[2], DOWN);
+    await assert.rejects(upgrade(), ({ message, extras }: HoldfastError) => {
+      assert.equal(message, "a rolling upgrade starts from release 0.6.0, and n1 runs 0.5.0+0ebd923b");
+      assert.match(extras.next ?? "", /to 0\.6\.0 first, or stop all nodes/);
+      return true;
+    });
     assert.deepEqual(begun, []);
+  });
+
+  it("judges a node that has not told its level by its build", () => {
+    const judge = (build: string) => () => rejectOlderNodes([{ node: "n1", build, level: null }]);
+    assert.throws(judge("0.5.0+0ebd923b"), /n1 runs 0\.5\.0/);
+    for (const build of ["", "0.6.0+b4690560", "0.10.0+aaaa"]) assert.doesNotThrow(judge(build));
   });
 
   const troubles: [RegExp, (row: Row) => unknown][] = [

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { connect, connectKeys, ErrorCode, NOT_DONE, ResumeKeys } from "../../src/client/index.js";
-import { resolveOptions } from "../../src/client/options.js";
+import { resolveOptions } from "../../src/client/connection/options.js";
 import { limits } from "../../src/wire/limits.js";
 import { FakeNetwork } from "./fake-network.js";
 import { opened, text } from "./started.js";
@@ -9,7 +9,7 @@ import { World } from "./world.js";
 const LONE = "a\ud800";
 const STATE = text("state");
 const BUFFER = new ArrayBuffer(4) as never;
-const STEPS = { intent: () => null, effect: () => assert.fail("the effect runs") };
+const STEPS = { fingerprint: null, intent: () => null, effect: () => assert.fail("the effect runs") };
 const invalid = (message: RegExp) => ({ code: ErrorCode.INVALID_ARGUMENT, message });
 
 type Cases = readonly (readonly [() => Promise<unknown>, RegExp])[];
@@ -126,6 +126,18 @@ describe("client: a misspelled option", () => {
       ["onLeaselost", "onLeaseLost"],
     ] as const)
       assert.throws(() => connectKeys({ nodes, server: "a", [given]: 1 }), invalid(meant(name)));
+  });
+
+  it("is rejected like a flag that is a text", async () => {
+    const { session } = await opened();
+    const wanted = (name: string) => new RegExp(`${name} is "true": true or false`);
+    assert.throws(() => connectKeys({ nodes, server: "a", watchdog: "true" as never }), wanted("watchdog"));
+    for (const name of ["watchdog", "shared"])
+      await assert.rejects(session.lock("a", { [name]: "true" }), wanted(name));
+    await assert.rejects(
+      session.open("demo:/a", { deleteOnClose: "true" as never }),
+      wanted("deleteOnClose"),
+    );
   });
 
   it("is rejected by each kind of call", async () => {

@@ -5,7 +5,7 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createServer, type Server } from "node:tls";
-import { clientSecurity, GrpcClientNetwork } from "../../src/client/grpc-network.js";
+import { clientSecurity, GrpcClientNetwork } from "../../src/client/connection/grpc-network.js";
 import { PREFACE } from "../../src/rpc/tcp-stream.js";
 import { realClock } from "../../src/runtime/clock.js";
 import { type CertificateFiles, TestAuthority } from "../integration/certificates.js";

@@ -1,11 +1,15 @@
 import assert from "node:assert/strict";
-import { CONNECTION_TABLE, type ConnectionState, nextState } from "../../src/client/connection-table.js";
+import {
+  CONNECTION_TABLE,
+  type ConnectionState,
+  nextState,
+} from "../../src/client/connection/connection-table.js";
 import { connectOver } from "../../src/client/index.js";
 import type { ClientOptions } from "../../src/client/index.js";
-import { checkAddress, resolveOptions } from "../../src/client/options.js";
-import { parsePath } from "../../src/client/paths.js";
-import { Nowhere } from "../../src/client/race.js";
-import { Slot, SlotTable } from "../../src/client/slots.js";
+import { checkAddress, resolveOptions } from "../../src/client/connection/options.js";
+import { parsePath } from "../../src/client/files/paths.js";
+import { Nowhere } from "../../src/client/connection/race.js";
+import { Slot, SlotTable } from "../../src/client/connection/slots.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 import { address, FakeCluster, reject } from "./fake-cluster.js";
 import type { Reachability } from "./fake-network.js";

@@ -1,4 +1,4 @@
-import type { ClientNetwork, ClientStream, StreamEvents } from "../../src/client/transport-api.js";
+import type { ClientNetwork, ClientStream, StreamEvents } from "../../src/client/connection/transport-api.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
 import type { World } from "./world.js";

@@ -5,9 +5,10 @@ import { createServer, type Server as TcpServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Server, ServerCredentials, type ServerDuplexStream } from "@grpc/grpc-js";
-import { GrpcClientNetwork } from "../../src/client/grpc-network.js";
+import { GrpcClientNetwork } from "../../src/client/connection/grpc-network.js";
 import { connect } from "../../src/client/index.js";
 import { realClock } from "../../src/runtime/index.js";
+import { noSecurity, openChannel } from "../../src/wire/channels.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
 import { limits } from "../../src/wire/limits.js";
@@ -230,5 +231,26 @@ describe("client: gRPC network", () => {
       connect({ nodes: [server.address], tls: { ca: cert, key } }),
       (error: HoldfastError) => error.code === ErrorCode.INVALID_ARGUMENT,
     );
+  });
+
+  it("does not dial a node again whose witness stream has failed", async () => {
+    const dead = async () => {
+      const made = { attempts: 0, address: "" };
+      const server = createServer((socket) => (made.attempts++, socket.destroy()));
+      cleanUp.push(() => server.close());
+      const port = await freePort();
+      await new Promise<void>((listening) => server.listen(port, "127.0.0.1", listening));
+      return Object.assign(made, { address: `127.0.0.1:${port}` });
+    };
+    const [witnessed, control] = [await dead(), await dead()];
+    await new Promise((onClosed) => network.openWitness(witnessed.address, {}, { onMessage() {}, onClosed }));
+    // A channel that stays open shows how often grpc-js would have dialled by now.
+    const open = openChannel(control.address, noSecurity, {});
+    cleanUp.push(() => open.close());
+    open.getChannel().getConnectivityState(true);
+    await until("the open channel dials again", 60_000, () => control.attempts >= 2);
+    const [before, controlled] = [witnessed.attempts, control.attempts];
+    await until("it dials three more times", 60_000, () => control.attempts >= controlled + 3);
+    assert.equal(witnessed.attempts, before);
   });
 });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { resolveOptions } from "../../src/client/options.js";
-import { ResumeKeys } from "../../src/client/keys.js";
+import { resolveOptions } from "../../src/client/connection/options.js";
+import { ResumeKeys } from "../../src/client/keys/keys.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 import type { v1 } from "../../src/wire/index.js";
 import { FakeNetwork, NOBODY, type ServerStream } from "./fake-network.js";
@@ -31,9 +31,13 @@ class KeyCoordinator {
   members = members(["n1:1", "n2:1", "n3:1"]);
   refusals = 0;
   isDown = false;
+  /** The records of the servers that the cluster has not forgotten. */
+  nodes: v1.INodeRecord[] = [{ name: "files-1", incarnation: 3 }];
   /** The disk is full once so many commands are applied. */
   spaceFor = Infinity;
-  level = 12;
+  level = 14;
+  /** By sequence number: a copy of a store gets the result of the first. */
+  readonly #stored = new Map<number, v1.ICommandResult>();
 
   accept(stream: ServerStream<v1.ICoordinatorResponse>) {
     return {
@@ -50,6 +54,7 @@ class KeyCoordinator {
       this.refusals -= 1;
       return { id, error: { code: ErrorCode.NO_QUORUM, message: "no leader" } };
     }
+    if (request.query?.nodes) return { id, answer: { nodes: this.nodes } };
     if (request.query) {
       const record = this.keys.get(request.query.key ?? "");
       return { id, answer: { keys: record ? [record] : [] } };
@@ -70,13 +75,17 @@ class KeyCoordinator {
       return this.#put({ key, owner, ownerIncarnation, state, epoch: 1, version: 1 });
     }
     if (store) {
+      const first = this.#stored.get(store.sequence ?? 0);
+      if (first) return { ...first, repeated: true };
       const now = this.keys.get(store.key ?? "");
       if (now === undefined) return rejected(ErrorCode.UNKNOWN_KEY, "no such key");
       if (store.epoch !== now.epoch) return rejected(ErrorCode.STALE_EPOCH, "fenced");
       if (store.expectVersion && store.expectVersion !== now.version)
         return rejected(ErrorCode.PRECONDITION_FAILED, `version ${now.version}`);
       this.applied.push(`store ${now.key}`);
-      return this.#put({ ...now, state: store.state ?? null, version: (now.version ?? 0) + 1 });
+      const result = this.#put({ ...now, state: store.state ?? null, version: (now.version ?? 0) + 1 });
+      this.#stored.set(store.sequence ?? 0, result);
+      return result;
     }
     if (release) {
       if (!this.keys.delete(release.key ?? "")) return rejected(ErrorCode.UNKNOWN_KEY, "no such key");
@@ -272,13 +281,22 @@ describe(`client: resume keys (SEED=${SEED})`, () => {
     const healthy = new KeyCoordinator();
     const { world, network, keys, link } = start(healthy);
     const removed = new KeyCoordinator();
-    healthy.level = removed.level = 13;
     network.add("n1:1", NOBODY, removed).heartbeats = link("n2:1").heartbeats;
     await world.settle(keys.register());
     removed.refusals = Infinity;
     await world.settle(keys.claim("k", bytes("a"), { deadlineMs: 5_000 }));
     assert.deepEqual(healthy.applied, ["claim k"]);
     keys.close();
+  });
+
+  it("does not register with a cluster below version 14, and says what to do", async () => {
+    const { world, coordinator, keys } = start();
+    coordinator.level = 13;
+    await assert.rejects(world.settle(keys.claim("k", bytes("a"))), {
+      code: ErrorCode.UNSUPPORTED_VERSION,
+      message: "resume keys need cluster version 14, and this cluster is older",
+    });
+    assert.deepEqual(coordinator.applied, []);
   });
 
   it("says at once that its incarnation was declared down", async () => {
@@ -295,7 +313,7 @@ describe(`client: resume keys (SEED=${SEED})`, () => {
   it("tells a server that wakes up after the cluster has forgotten it", async () => {
     const world = new World();
     const network = new FakeNetwork(world);
-    const coordinator = Object.assign(new KeyCoordinator(), { level: 14 });
+    const coordinator = new KeyCoordinator();
     const promises = new Promises();
     const nodes = ["n1:1", "n2:1", "n3:1"];
     for (const address of nodes) network.add(address, NOBODY, coordinator).heartbeats = promises;
@@ -310,6 +328,7 @@ describe(`client: resume keys (SEED=${SEED})`, () => {
     await world.pass(5_000);
     assert.equal(lost.length, 0);
     promises.knowsServer = false;
+    coordinator.nodes = [];
     await world.until(() => lost.length > 0, 5_000);
     assert.deepEqual(lost, [ErrorCode.LEASE_LOST]);
     keys.close();

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { Call } from "../../src/client/call.js";
-import { Pauses } from "../../src/client/call-queue.js";
+import { Call } from "../../src/client/connection/call.js";
+import { Pauses } from "../../src/client/connection/call-queue.js";
 import { SEED, World } from "./world.js";
 
 describe("pauses between the repeats of a call", () => {

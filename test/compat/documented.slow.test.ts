@@ -1,18 +1,26 @@
 /** `programs/07da521e` has the examples of release 0.5.0 and the transcript of its guide to resume keys, byte for byte. */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
-import { existsSync, mkdirSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { askAny } from "../../src/admin/ask.js";
 import { NEWEST_LEVEL } from "../../src/state/index.js";
 import { quoted } from "../../src/wire/shell.js";
 import { bin, ended, TestCluster, until } from "../integration/cluster.js";
 import { followKeyGuide } from "../integration/key-guide.js";
-import { hasOtherLanguages, PYTHON, shellIn } from "../integration/leader-programs.js";
+import { hasPython, PYTHON, pythonStubs } from "../integration/leader-programs.js";
 import { ROOT } from "./declarations.js";
 
 const PROGRAMS = join(ROOT, "test", "compat", "programs", "07da521e");
 const WITHIN_MS = 60_000;
+
+/** The epochs of a new cluster begin at the date, as "Upgrading" says. */
+const withDatedEpochs = (transcript: string) =>
+  transcript.replaceAll(/(?<=^counters\/c .*kv-[ab] +(?:counters +)?)\d\b/gm, "179948880000000$&");
+
+/** The table of keys has two more columns at its end, as "Upgrading" says. */
+const withSizes = (transcript: string) =>
+  transcript.replace(/^(KEY .* EXPIRES)\n(counters\/c .*)$/m, "$1  SIZE  ALARM\n$2  36 B  -");
 
 describe("the documented programs of release 0.5.0, with this package and these nodes", function () {
   this.timeout(240_000);
@@ -59,9 +67,8 @@ describe("the documented programs of release 0.5.0, with this package and these 
     });
   }
 
-  // It comes first, since the transcript shows the epochs of a new cluster.
   it("counter-server.mjs does what the guide printed", () =>
-    followKeyGuide(readFileSync(join(PROGRAMS, "transcript.txt"), "utf8"), {
+    followKeyGuide(withSizes(withDatedEpochs(readFileSync(join(PROGRAMS, "transcript.txt"), "utf8"))), {
       directory: cluster.folder,
       endpoints: cluster.endpoints,
       examples: PROGRAMS,
@@ -81,11 +88,8 @@ describe("the documented programs of release 0.5.0, with this package and these 
   });
 
   it("leader.py leads, and renews its lock", async function () {
-    if (!hasOtherLanguages()) this.skip();
-    mkdirSync(join(cluster.folder, "stubs"));
-    const proto = quoted(join(ROOT, "proto"));
-    const stubs = `-I ${proto} --python_out=stubs --grpc_python_out=stubs ${proto}/holdfast/v1/locks.proto`;
-    await shellIn(cluster.folder, `${PYTHON} -m grpc_tools.protoc ${stubs}`);
+    if (!hasPython()) this.skip();
+    await pythonStubs(cluster.folder);
     const python = start("leader.py", "python");
     await tokenOf(python);
     // That is longer than its timeout of 3 s.

@@ -66,14 +66,25 @@ describe("the console's sentence", () => {
     assert.equal(headline, "n3 stopped responding.");
     assert.equal(lead, "n1 and n2 take over 38 sessions.");
     assert.equal(headlineOf({ ...calm, underWay: inFlight }).headline, "All three nodes are up.");
-    const drained = { ...inFlight, failed: false };
-    assert.equal(headlineOf({ ...calm, underWay: drained }).headline, "n3 is being drained.");
   });
 
   it("says when clients are not served although all nodes are up", () => {
     const said = (code: string) => headlineOf({ ...calm, conditions: [{ code, text: "" }] }).headline;
     assert.equal(said("NO_NODE_ACCEPTS_SESSIONS"), "No node accepts sessions.");
     assert.equal(said("KEYS_WITHOUT_SERVER"), "Resume keys have no server.");
+  });
+
+  it("tells of no drain once the node is uncordoned, although dead clients are still awaited", () => {
+    const underWay = { from: "n1", to: ["n2"], sessions: 3, failed: false };
+    const drained = [up("n1", { state: "drained" }), up("n2"), up("n3")];
+    assert.equal(headlineOf({ ...calm, nodes: drained, underWay }).headline, "n1 is being drained.");
+    assert.equal(headlineOf({ ...calm, underWay }).headline, "All three nodes are up.");
+  });
+
+  it("names no files where a quorum of coordinators alone is lost", () => {
+    const lost = { ...calm, nodes: [up("n1"), down("n2"), down("n3")], quorum: false };
+    assert.match(headlineOf(lost).lead, /locks, keys and files cannot/);
+    assert.match(headlineOf({ ...lost, hasFiles: false }).lead, /locks and keys cannot/);
   });
 
   it("takes no transfer for a drain", () => {
@@ -88,7 +99,7 @@ describe("the console's sentence", () => {
       quorum: false,
     });
     assert.equal(headline, "Only n2 is up.");
-    assert.equal(lead, "No quorum: files cannot be opened or changed until n1 or n3 returns.");
+    assert.equal(lead, "No quorum: locks, keys and files cannot be taken or changed until n1 or n3 returns.");
   });
 });
 
@@ -263,6 +274,8 @@ describe("the console's shares", () => {
       smbAddress: `${node}:445`,
       nfsAddress: `${node}:2049`,
       webdavUrl: "",
+      address: `${node}:7401`,
+      certificateDaysLeft: null,
     });
     const rows = [
       row("n1", "failed"),
@@ -363,33 +376,19 @@ describe("the console's lanes", () => {
 });
 
 describe("the console's audit lines", () => {
-  type Line = Parameters<typeof withoutEchoes>[0][number];
-  const line = { user: "user:demo", address: "127.0.0.1", result: "ok" } as const;
-  const request = (atMs: number, settings: object): Line => ({
-    ...line,
-    atMs,
-    protocol: "grpc",
-    action: "ChangeShare",
-    details: { action: "set", name: "demo", settings: JSON.stringify(settings) },
-  });
-  const saved = (atMs: number, more = {}): Line => ({
-    ...line,
-    atMs,
-    protocol: "console",
-    action: "change",
-    details: { kind: "share set", target: "demo", settings: 'networks=["192.0.2.0/24"]', ...more },
-  });
-  const kept = (...lines: Line[]) => withoutEchoes(lines).map(({ atMs }) => atMs);
-  const networks = { networks: ["192.0.2.0/24"] };
-
-  it("leave out the console's own request, and keep a command's change of the same share", () => {
-    const hidden = { hidden: true };
+  it("leave out a file node's line for the console's own call, and no other", () => {
+    const line = { user: "user:demo", address: "::1", share: "demo", path: "/a", result: "ok" } as const;
+    const lines = [
+      { ...line, atMs: 99_000, protocol: "grpc", action: "create" },
+      { ...line, atMs: 5, protocol: "console", action: "write" },
+      { ...line, atMs: 4, protocol: "grpc", action: "create" },
+      { ...line, atMs: 3, protocol: "grpc", action: "delete" },
+      { ...line, atMs: 2, protocol: "grpc", action: "write", user: "anonymous" },
+      { ...line, atMs: 1, protocol: "smb", action: "write" },
+    ];
     assert.deepEqual(
-      kept(saved(9), request(8, networks), saved(5, { checkOnly: "true" }), request(4, hidden)),
-      [9, 5, 4],
+      withoutEchoes(lines).map(({ atMs }) => atMs),
+      [99_000, 5, 3, 2, 1],
     );
-    assert.deepEqual(kept(request(10, hidden), saved(9), request(5, networks)), [10, 9]);
-    assert.deepEqual(kept(request(900, networks), saved(9), request(8, networks)), [900, 9]);
-    assert.deepEqual(kept(saved(5, { checkOnly: "true" }), request(4, networks)), [5, 4]);
   });
 });

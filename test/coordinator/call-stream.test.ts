@@ -93,6 +93,18 @@ describe("call stream", () => {
     );
   });
 
+  it("reads no further while the calls in progress have too many bytes", () => {
+    const { begun, call, frame } = serve(1_000);
+    const command = { storeKey: { state: new Uint8Array(limits.streamBytesMax / 4) } };
+    for (let id = 1; id <= 5; id++) {
+      assert.equal(call.paused, id === 5);
+      frame({ id, command });
+    }
+    assert.equal(begun.length, 4);
+    for (const done of begun) done({ revision: 1 });
+    assert.deepEqual([begun.length, call.paused], [5, false]);
+  });
+
   it("takes a frame at its limit and ends the stream at one call more", () => {
     const { begun, call, frame } = serve(1_000);
     let error: Error | null = null;

@@ -65,6 +65,28 @@ describe("lease promises", () => {
     assert.equal(late.error?.code, ErrorCode.LEASE_LOST);
   });
 
+  it("lapse where no file node runs, beside a key server that is heard only once a second", async () => {
+    const world = new World();
+    const { view } = nodes(
+      ...["dead", "alive"].map((name) => ({ ...up(name), foreign: true, leaseMs: 10_000 })),
+    );
+    const promises = new LeasePromises(
+      config,
+      world.clock,
+      () => view,
+      () => false,
+    );
+    promises.heartbeat(beat("dead"), 1);
+    for (let second = 0; second < 10; second++) {
+      await world.pass(1_001);
+      promises.heartbeat(beat("alive"), 1);
+    }
+    assert.deepEqual(
+      promises.revoked().map(({ node }) => node),
+      ["dead"],
+    );
+  });
+
   it("that were revoked before a restart are reported as soon as their node is heard, whatever grace it has", () => {
     const { view } = nodes(up("a"));
     const promises = new LeasePromises(

@@ -2,6 +2,7 @@ import type { LeaderInfo, Replica } from "../../src/replica/index.js";
 import { createStateMachine, FORMAT_VERSION } from "../../src/state/index.js";
 import { wholeCommand } from "../../src/wire/decoded.js";
 import type { v1 } from "../../src/wire/index.js";
+import { OLDEST_LEVEL } from "../../src/wire/oldest-version.js";
 import type { World } from "../client/world.js";
 
 /** The replicated log with one member and no disk: the real state machine, a revision per command, a small delay. */
@@ -18,6 +19,7 @@ export class OneMember {
     this.world = world;
     const shares = [{ name: "demo", continuouslyAvailable: true }];
     this.apply({ initCluster: { clusterId: "test", formatVersion: FORMAT_VERSION, shares } });
+    this.apply({ raiseLevel: { level: OLDEST_LEVEL, clusterUid: "0".repeat(32) } });
     for (const name of nodes) this.register(name, 1);
   }
 
@@ -81,6 +83,8 @@ export class OneMember {
         return () => this.#onRole.delete(listener);
       },
       leader: () => ({ isLeader: this.ready, term: 1, leaderId: 1, ready: this.ready }),
+      health: () => ({ lags: [] }),
+      clusterTimeMs: () => Math.round(this.world.nowMs),
     } as unknown as Replica;
   }
 }

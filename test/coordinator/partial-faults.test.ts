@@ -134,20 +134,16 @@ describe("a minority's revocation", () => {
     assert.deepEqual([...hosts.lapsed], []);
   });
 
-  for (const [newestLevel, incarnation] of [
-    [11, 2],
-    [12, 1],
-  ] as const)
-    it(`that stands when the leader dies leads to incarnation ${incarnation} at cluster version ${newestLevel}`, async () => {
-      const [hosts, leader, a, b] = await LeaseCluster.start({ newestLevel });
-      hosts.breakLink(a, b);
-      await hosts.work(2_000);
-      hosts.kill(leader);
-      await hosts.work(1_000);
-      hosts.heal();
-      await hosts.work(2_000);
-      assert.deepEqual([hosts.keeper(a).incarnation, hosts.keeper(a).leftMs() > 0], [incarnation, true]);
-    });
+  it("that stands when the leader dies leads to no new incarnation", async () => {
+    const [hosts, leader, a, b] = await LeaseCluster.start();
+    hosts.breakLink(a, b);
+    await hosts.work(2_000);
+    hosts.kill(leader);
+    await hosts.work(1_000);
+    hosts.heal();
+    await hosts.work(2_000);
+    assert.deepEqual([hosts.keeper(a).incarnation, hosts.keeper(a).leftMs() > 0], [1, true]);
+  });
 
   it("counts for no NodeDown and no fence once it is cleared, and is not cleared after a fence has begun", async () => {
     const [hosts] = await LeaseCluster.start();
@@ -218,8 +214,8 @@ describe("a forced transfer from an owner that renews its lease", () => {
   const WITHIN_MS = 4_400;
 
   /** The owner has two sessions. The second is a bystander with a persistent and a non-durable handle, and a lock on each. */
-  async function stage(config: Parameters<typeof LeaseCluster.start>[0] = {}) {
-    const [hosts, leader, owner, target] = await LeaseCluster.start(config);
+  async function stage() {
+    const [hosts, leader, owner, target] = await LeaseCluster.start();
     const { world } = hosts.cluster;
     const [transfers = assert.fail()] = [leader, target].map(
       (id) =>
@@ -316,13 +312,5 @@ describe("a forced transfer from an owner that renews its lease", () => {
     void hosts.leader.transferLeadership(target);
     await hosts.work(WITHIN_MS - 1_800);
     assert.deepEqual([hosts.leader.raftId, operation().state], [target, "done"]);
-  });
-
-  it("and releases nothing claims nothing about leases at cluster version 12", async () => {
-    const { hosts, operation, begin } = await stage({ newestLevel: 12 });
-    await begin();
-    await hosts.work(WITHIN_MS);
-    const { state, listsRevokedOwners, revokedOwners } = operation();
-    assert.deepEqual([state, listsRevokedOwners, revokedOwners], ["done", false, []]);
   });
 });

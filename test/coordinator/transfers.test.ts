@@ -74,8 +74,8 @@ describe("coordinator: transfer plan", () => {
     const id = member.open("n1", 1);
     const request = { sessionId: id, to: "n2", force: true };
     const plan = () => planTransfer(member.machine, request, 1, () => 899.5);
-    assert.equal(plan().expectedWaitMs, 900);
-    assert.match(plan().notes?.[0] ?? "", /^n1 is up: .*\(900 ms from now\)$/);
+    assert.equal(plan().expectedWaitMs, 900 + 3_000);
+    assert.match(plan().notes?.[0] ?? "", /^n1 is up: .* within 3000 ms, .* its lease is revoked/);
     assert.equal(planTransfer(member.machine, { ...request, force: false }, 1).expectedWaitMs, undefined);
     for (const node of ["n2", "n3", "n1"])
       member.apply({ nodeDown: { node, incarnation: 1, cause: "test" } });
@@ -254,7 +254,6 @@ describe("coordinator: transfers", () => {
 
   it("gives an SMB session time to close its connection, and moves it all the same if it does not", async () => {
     const { world, member, begin, ended } = made();
-    member.apply({ raiseLevel: { level: 2, clusterUid: "0".repeat(32) } });
     const id = member.open("n1", 1, limits.proposedSessionIdMin + 1);
     await begin({ sessionId: id, to: "n2", operationId: "op-1" });
     await world.pass(2_000);

@@ -12,9 +12,9 @@ const parentOf = (path: string) => path.slice(0, Math.max(0, path.lastIndexOf("/
 const READS = new Set(["stat", "open", "read", "list", "syncDirectory"]);
 
 /** As on CephFS: what a dead host has changed hangs, and its directories take no change. Alice is at n1, Bob at n2. */
-async function started(version?: number) {
+async function started() {
   const world = new World();
-  world.init(version);
+  world.init();
   const builder = new MemoryVfs(world.share, "builder");
   for (const path of ["alice", "bob", ".holdfast", ".holdfast/node-n1", ".holdfast/node-n2"])
     await builder.makeDirectory(path);
@@ -121,14 +121,5 @@ describe("nodes with a directory each", () => {
     await builder.link("bob/file", ".holdfast/node-n1/e1");
     await putSmall(bob, "bob/file", "newer");
     assert.equal((await builder.stat(".holdfast/node-n1/e1"))?.size, 3);
-  });
-
-  it("do not use it below cluster version 10", async () => {
-    const { alice, changedByN1 } = await started(9);
-    await putSmall(alice, "alice/file", "hers");
-    assert.deepEqual(
-      [...changedByN1].filter((path) => path.includes("node-")),
-      [],
-    );
   });
 });

@@ -26,11 +26,10 @@ export const close = (client: TestClient, { handle }: v1.IOpenReply) =>
 export async function delegatedWorld({
   through = (inner: CoordinatorClient) => inner,
   isAvailable = false,
-  level = 9,
 } = {}) {
   const entries: v1.LogRecord[] = [];
   const world = new World({ append: (record) => void entries.push(v1.LogRecord.decode(record)) });
-  world.init(level);
+  world.init();
   world.coordinator.apply({ defineShare: { share: { name: share, continuouslyAvailable: isAvailable } } });
   const inner = through(world.coordinator.client());
   let isFrozen = false;

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { LINGER_MS } from "../../src/filenode/commit/queue.js";
-import { NEWEST_LEVEL } from "../../src/state/versions.js";
 import { access } from "../../src/wire/access.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
@@ -15,9 +14,9 @@ const DELETING = { ...DIRECTORY, desiredAccess: access.delete };
 const WATCHING = { ...DIRECTORY, desiredAccess: access.readData, unrecorded: false };
 
 /** The directory d is empty. Alice is at n1; Bob is at n2, and has the file f open. */
-async function scene(level = NEWEST_LEVEL) {
+async function scene() {
   const world = new World();
-  world.init(level);
+  world.init();
   world.coordinator.apply({ defineShare: { share: { name: share, continuouslyAvailable: false } } });
   const storage = { at: (_operation: string): Promise<void> | undefined => undefined };
   const faults = (operation: string, _path: string, phase: string) => storage.at(`${phase} ${operation}`);
@@ -118,12 +117,6 @@ describe("a directory that is delete pending", () => {
     await rejects(at, bob.openRequest(path, plain()));
     await at.until(close(alice, watching));
     assert.equal(await at.n1.vfs.stat("d"), null);
-  });
-
-  it("takes them before all members know the rule", async () => {
-    const at = await scene(10);
-    await call(at.alice, marking(await at.alice.openFile("d", DELETING)));
-    await at.until(at.bob.openFile(path, plain()));
   });
 });
 

@@ -202,7 +202,7 @@ describe("case variants under a delegation", () => {
     client.ask(client.openRequest(path, plain({ disposition: D.CREATE })));
 
   it("one of a session's creates at the same time wins", async () => {
-    const w = await delegatedWorld({ level: 10 });
+    const w = await delegatedWorld();
     const all = Promise.all(["d/lock", "d/Lock", "d/LOCK"].map((path) => creating(w.alice, path)));
     while (!(await Promise.race([all, quiet()]))) await w.pass(DEFER_MS);
     assert.equal((await all).filter(({ error }) => !error).length, 1);
@@ -210,7 +210,7 @@ describe("case variants under a delegation", () => {
   });
 
   it("another node finds a file that the log has not heard of", async () => {
-    const w = await delegatedWorld({ level: 10 });
+    const w = await delegatedWorld();
     const stat = { share, path: "d/LOCK", ignoreCase: true };
     await w.bob.refused(ErrorCode.OBJECT_NAME_NOT_FOUND, { stat });
     await creating(w.alice, "d/lock");

@@ -17,7 +17,7 @@ describe("a lease that is granted after a write", () => {
 
   beforeEach(() => start());
 
-  async function start(version?: number): Promise<void> {
+  async function start(): Promise<void> {
     held = null;
     const faults: MemoryFaults = (operation, _path, phase) => {
       const wait = held;
@@ -26,7 +26,7 @@ describe("a lease that is granted after a write", () => {
       return wait;
     };
     world = new World();
-    world.init(version);
+    world.init();
     breaks = new HeldCommands(world.coordinator.client(), "breakLeases");
     n1 = await world.start("n1", { faults, coordinator: breaks.coordinator });
     n2 = await world.start("n2");
@@ -63,13 +63,6 @@ describe("a lease that is granted after a write", () => {
   it("at another node stays", async () => {
     await write("saved");
     assert.equal(told(await lease(n2)), 0);
-  });
-
-  it("at another node ends in a cluster of version 11, which cannot tell what came first", async () => {
-    await start(11);
-    await write("saved");
-    world.time.advance(60_000);
-    assert.equal(told(await lease(n2)), 1);
   });
 
   for (const where of ["the same", "another"])

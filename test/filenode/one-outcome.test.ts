@@ -4,6 +4,7 @@ import type { ShareRight } from "../../src/filenode/api.js";
 import { NEWEST_LEVEL } from "../../src/state/versions.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
+import { OLDEST_LEVEL } from "../../src/wire/oldest-version.js";
 import { PosixClient } from "./posix-client.js";
 import { quiet, TestClient, type TestNode, World } from "./world.js";
 
@@ -14,10 +15,8 @@ const remove = { remove: { share, path: "job" } };
 const touch = async (node: TestNode, path: string) => (await node.vfs.create(path)).close();
 const exists = async (node: TestNode, path: string) => (await node.vfs.stat(path)) !== null;
 
-for (const version of [NEWEST_LEVEL, 13])
+for (const version of [NEWEST_LEVEL, OLDEST_LEVEL])
   describe(`one outcome for each call, at cluster version ${version}`, () => {
-    const isStored = version > 13;
-    const itIfStored = isStored ? it : () => {};
     let world: World;
     let [n1, n2] = [] as TestNode[] as [TestNode, TestNode];
     let alice: TestClient;
@@ -113,10 +112,7 @@ for (const version of [NEWEST_LEVEL, 13])
       const goOn = await sendSlowly(remove);
       failNextStat();
       await alice.refused(ErrorCode.STORAGE_FAILED, remove, { request, replay: true });
-      assert.equal(
-        (await goOn()).error?.code,
-        isStored ? ErrorCode.STORAGE_FAILED : ErrorCode.REQUEST_MISMATCH,
-      );
+      assert.equal((await goOn()).error?.code, ErrorCode.STORAGE_FAILED);
       assert.ok(await exists(n1, "job"));
     });
 
@@ -124,32 +120,29 @@ for (const version of [NEWEST_LEVEL, 13])
       await alice.refused(ErrorCode.OBJECT_NAME_NOT_FOUND, remove, { request });
       await touch(n2, "job");
       await failOver();
-      await alice.refused(isStored ? ErrorCode.OBJECT_NAME_NOT_FOUND : ErrorCode.REQUEST_MISMATCH, remove, {
+      await alice.refused(ErrorCode.OBJECT_NAME_NOT_FOUND, remove, {
         request,
       });
       assert.ok(await exists(n2, "job"));
     });
 
-    itIfStored(
-      "another call under a used id is a mismatch, whichever of them its handler rejects",
-      async () => {
-        const put = (text: string) => ({
-          put: { share, path: "new", content: Buffer.from(text), size: 3, onlyNew: true },
-        });
-        for (const [first, second] of [
-          [put("one"), put("two")],
-          [mkdir, put("one")],
-          [remove, { makeDirectory: { share, path: "e" } }],
-          [remove, { remove: { share, path: "other" } }],
-        ] as const) {
-          request = alice.requestId();
-          const { error } = await alice.ask(first, { request });
-          await alice.refused(ErrorCode.REQUEST_MISMATCH, second, { request });
-          assert.equal((await alice.ask(first, { request })).error?.code, error?.code);
-        }
-        assert.ok(!(await exists(n1, "e")));
-      },
-    );
+    it("another call under a used id is a mismatch, whichever of them its handler rejects", async () => {
+      const put = (text: string) => ({
+        put: { share, path: "new", content: Buffer.from(text), size: 3, onlyNew: true },
+      });
+      for (const [first, second] of [
+        [put("one"), put("two")],
+        [mkdir, put("one")],
+        [remove, { makeDirectory: { share, path: "e" } }],
+        [remove, { remove: { share, path: "other" } }],
+      ] as const) {
+        request = alice.requestId();
+        const { error } = await alice.ask(first, { request });
+        await alice.refused(ErrorCode.REQUEST_MISMATCH, second, { request });
+        assert.equal((await alice.ask(first, { request })).error?.code, error?.code);
+      }
+      assert.ok(!(await exists(n1, "e")));
+    });
 
     it("a delete fails for good if a file has appeared in its directory", async () => {
       await n2.vfs.makeDirectory("d");
@@ -166,10 +159,10 @@ for (const version of [NEWEST_LEVEL, 13])
       );
       assert.equal((await alice.must({ stat: { handle } })).stat?.info?.deletePending, false);
       const { resolve } = await alice.must({ resolve: { request } });
-      if (isStored) assert.equal(resolve?.response?.error?.code, ErrorCode.DIRECTORY_NOT_EMPTY);
+      assert.equal(resolve?.response?.error?.code, ErrorCode.DIRECTORY_NOT_EMPTY);
     });
 
-    itIfStored("a POSIX session's link is no copy of its link between other names", async () => {
+    it("a POSIX session's link is no copy of its link between other names", async () => {
       await touch(n1, "job");
       const posix = await new PosixClient(9).open(n1);
       request = posix.requestId();

@@ -191,14 +191,6 @@ describe("POSIX sessions and the settings of a cluster", () => {
     await client.must(lockOf(open, "owner", 0, 1, { unlock: true }));
   });
 
-  it("below cluster version 10 none is opened or resumed", async () => {
-    const world = new World();
-    world.init(9);
-    const [node, client] = [await world.start("n1"), new PosixClient(1)];
-    for (const { error } of [await client.askForSession(node), await client.resume(node)])
-      assert.equal(error?.code, ErrorCode.NOT_SUPPORTED);
-  });
-
   it("the audit log has their changes by path", async () => {
     const world = new World();
     world.init();

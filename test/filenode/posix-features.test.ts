@@ -362,7 +362,7 @@ describe("POSIX sessions, on storage in memory", () => {
     removal: { remove: at("d/first") },
   }))
     it(`a ${name} recalls the delegation of its directory, and is reported`, async () => {
-      const { n1, n2, alice, delegations, pass } = await delegatedWorld({ level: NEWEST_LEVEL });
+      const { n1, n2, alice, delegations, pass } = await delegatedWorld();
       await alice.openFile("d/old", plain());
       assert.equal(delegations().length, 1);
       const changed: unknown[] = [];

@@ -86,23 +86,22 @@ describe("I/O and byte-range locks (semantics.md F2)", () => {
     file.end(outside);
   });
 
-  for (const version of [6, 7])
-    it(`goes by the present locks when an earlier lock call is repeated, at level ${version}`, async () => {
-      const world = new World();
-      world.init(version);
-      const alice = await TestClient.make(1).open(await world.start("n1"));
-      const bob = await TestClient.make(2).open(await world.start("n2"));
-      const hers = await alice.openFile("file");
-      const his = await bob.openFile("file", { createGuid: guidOf("his") });
-      const lock = (more: v1.ILockElement): v1.IFileRequest => ({
-        lock: { handle: hers.handle ?? null, elements: [{ length: 5, ...more }], omitHeld: true },
-      });
-      const request = alice.requestId(1);
-      const granted = await alice.must(lock({ exclusive: true }), { request });
-      assert.equal(granted.lock?.held?.length, version < 7 ? 1 : 0);
-      await bob.refused(ErrorCode.FILE_LOCK_CONFLICT, { read: { handle: his.handle ?? null, length: 1 } });
-      await alice.must(lock({ unlock: true }), { request: alice.requestId(2) });
-      await alice.must(lock({ exclusive: true }), { request, replay: true });
-      await bob.write(his, 0, "free");
+  it("goes by the present locks when an earlier lock call is repeated", async () => {
+    const world = new World();
+    world.init();
+    const alice = await TestClient.make(1).open(await world.start("n1"));
+    const bob = await TestClient.make(2).open(await world.start("n2"));
+    const hers = await alice.openFile("file");
+    const his = await bob.openFile("file", { createGuid: guidOf("his") });
+    const lock = (more: v1.ILockElement): v1.IFileRequest => ({
+      lock: { handle: hers.handle ?? null, elements: [{ length: 5, ...more }], omitHeld: true },
     });
+    const request = alice.requestId(1);
+    const granted = await alice.must(lock({ exclusive: true }), { request });
+    assert.equal(granted.lock?.held?.length, 0);
+    await bob.refused(ErrorCode.FILE_LOCK_CONFLICT, { read: { handle: his.handle ?? null, length: 1 } });
+    await alice.must(lock({ unlock: true }), { request: alice.requestId(2) });
+    await alice.must(lock({ exclusive: true }), { request, replay: true });
+    await bob.write(his, 0, "free");
+  });
 });

@@ -13,7 +13,7 @@ import {
 import { closing } from "../../src/runtime/closing.js";
 import { realRandom } from "../../src/runtime/index.js";
 import { openShare } from "../../src/vfs/open-share.js";
-import { OWNERS } from "../../src/vfs/inode-records.js";
+import { OWNERS, writeInodeRecord } from "../../src/vfs/inode-records.js";
 import { migrateOwners } from "../../src/vfs/owner-migration.js";
 import { withOwnerRecordAt } from "../../src/vfs/owner-records.js";
 import { PosixVfs } from "../../src/vfs/posix-vfs.js";
@@ -54,15 +54,12 @@ describe("symbolic links, FIFOs and sockets on a real directory", () => {
     return { alice, one: await PosixCaller.at(n1, 3), two: await PosixCaller.at(n2, 4) };
   }
 
-  /** Makes a FIFO as a cluster below version 12 does. */
+  /** Makes a FIFO as a cluster below version 12 did. */
   async function makeWithInodeRecord(path: string): Promise<void> {
-    await closing(
-      await PosixVfs.open(disk.at(), undefined, undefined, { isPortable: () => false }),
-      async (vfs) => {
-        await vfs.mknod(path, "fifo");
-        await vfs.setAttributes(path, { labels: posix, resetsLabels: true });
-      },
-    );
+    await closing(await PosixVfs.open(disk.at()), async (vfs) => {
+      await vfs.mknod(path, "fifo");
+      await writeInodeRecord(vfs, lstatSync(disk.at(path), { bigint: true }), posix);
+    });
   }
 
   for (const type of TYPES) {

@@ -328,11 +328,15 @@ describe("the console's pages for administrators", function () {
     assert.equal((await settingsOf(SHARE))?.["path"], join(root(), "plans"));
   });
 
-  it("changes the fields that were edited, and keeps all others, also those changed meanwhile", async () => {
+  it("shows a share again that was changed meanwhile, and changes only the fields that were edited", async () => {
     await row(SHARE).getByRole("button", { name: "Change…" }).click();
+    await field(/^Other settings/).waitFor();
     assert.equal((await cluster.cli("shares", "set", SHARE, "--networks", "127.0.0.0/8")).code, 0);
     const { offlineFiles, ...before } = (await settingsOf(SHARE)) ?? {};
     assert.equal(offlineFiles, "manual");
+    await dialog().getByLabel("Hide from lists").check();
+    await press("Save");
+    await dialog().getByText("The share was changed meanwhile").waitFor();
     await typeAccount("Writers", "user:ben");
     await press("Save");
     assert.match(await rejection(), /^Writers: user:ben is among its writers, but not among its users/);
@@ -437,7 +441,7 @@ describe("the console's pages for administrators", function () {
     await until("the removal is in the log", WITHIN_MS, () =>
       readFileSync(join(cluster.node("n1").data, "audit"), "utf8").includes("share remove"),
     );
-    // Every node checks a change first, and its line says so.
+    // Every node checks a command's change first, and its line says so.
     assert.match(readFileSync(join(cluster.node("n3").data, "audit"), "utf8"), /"checkOnly":"true"/);
     await page.getByRole("link", { name: "Audit" }).click();
     // A node that responds late is left out.
@@ -589,7 +593,7 @@ describe("a share's whole life in the console of up --nfs", function () {
     assert.equal(statSync(root("teams", "sales", "2027")).mode & 0o777, 0o700);
   });
 
-  it("asks before it replaces each of several uploaded files", async () => {
+  it("asks before it replaces several uploaded files", async () => {
     const names = ["a.txt", "b.txt", "c.txt"];
     for (const name of names) writeFileSync(root("plans", name), "old");
     await turnTo("Files");
@@ -599,7 +603,7 @@ describe("a share's whole life in the console of up --nfs", function () {
     await page
       .locator("input[type=file]")
       .setInputFiles(names.map((name) => ({ name, mimeType: "", buffer: Buffer.from("new") })));
-    for (const _ of names) await press("Replace");
+    await press("Replace");
     await until("all are replaced", WITHIN_MS, () =>
       names.every((name) => readFileSync(root("plans", name), "utf8") === "new"),
     );
@@ -792,10 +796,7 @@ describe("a share's whole life in the console of up --nfs", function () {
     await dialog().getByText("WebDAV tokens stay valid.").waitFor();
     for (const input of await dialog().locator("input").all()) await input.fill(PASSWORD);
     await press("Set password");
-    const said = page.getByText("Your login has ended. Reload the page, and sign in again.").first();
-    // This node may learn of the password only after the page has read the users again.
-    const isSaid = async () =>
-      (await said.isVisible()) || void (await page.evaluate('dispatchEvent(new Event("hashchange"))'));
-    await until("the page asks for a new login", WITHIN_MS, isSaid, 1_000);
+    const said = page.locator("#live", { hasText: "Your login has ended." });
+    await said.waitFor();
   });
 });

@@ -4,7 +4,7 @@ import { appendFileSync, existsSync, readFileSync, writeFileSync } from "node:fs
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import type { Browser, Page } from "playwright-core";
-import type { FailoverRow } from "../../src/admin/failovers.js";
+import type { FailoverRow, outageRow } from "../../src/admin/failovers.js";
 import { demoPassword, USERS_FILE } from "../../src/cli/demo-user.js";
 import { localConfig } from "../../src/cli/local-cluster.js";
 import { connect, connectKeys, NOT_DONE, type ResumeKeys, type Session } from "../../src/client/index.js";
@@ -28,6 +28,8 @@ describe("the console's locks and keys, its questions, and its bad news", functi
   /** An effect that never ended would keep this process alive until its deadline. */
   const hanging: (() => void)[] = [];
   const faults: string[] = [];
+  /** By then the quorum was lost. */
+  let lostMs = 0;
 
   before(async function () {
     const playwright = await import("playwright-core").catch(() => null);
@@ -83,8 +85,12 @@ describe("the console's locks and keys, its questions, and its bad news", functi
     for (const width of [390, 1100]) {
       await page.setViewportSize({ width, height: 860 });
       assert.equal(await page.evaluate("document.documentElement.scrollWidth - innerWidth"), 0, name);
+      const cutOff =
+        '[...document.querySelectorAll(".card")].some((card) => card.scrollWidth > card.clientWidth)';
+      assert.equal(await page.evaluate(cutOff), false, `${name} at ${width}`);
       const directory = process.env["PICTURES"];
-      if (directory !== undefined) await page.screenshot({ path: join(directory, `${name}-${width}.png`) });
+      if (directory !== undefined)
+        await page.screenshot({ path: join(directory, `${name}-${width}.png`), fullPage: true });
     }
   }
 
@@ -245,7 +251,10 @@ describe("the console's locks and keys, its questions, and its bad news", functi
     await page.getByText(/^The session of scanner is being moved to n\d\.$/).waitFor();
     await page.setViewportSize({ width: 1100, height: 860 });
     await until("the record has the loss", WITHIN_MS, async () => {
-      const last = (await cluster.items<FailoverRow>("failovers")).at(-1);
+      // The leases of the servers of earlier tests may lapse meanwhile.
+      const last = (await cluster.items<FailoverRow>("failovers")).findLast(
+        ({ kind }) => kind === "transfer",
+      );
       return last?.handlesClosed === 1 && last.requestedBy === "user:demo";
     });
   });
@@ -375,21 +384,42 @@ describe("the console's locks and keys, its questions, and its bad news", functi
     await fitsEveryWidth("users");
   });
 
-  it("says on every page that there is no quorum, and fails an action with that cause", async () => {
+  it("says on every page that there is no quorum, greys its rows, and fails an action with that cause", async () => {
     await turnTo("Locks and keys");
+    await click("cart/anna", "Force…");
+    await dialog().getByLabel("Reason").fill("it hangs");
     await Promise.all([cluster.kill("n2"), cluster.kill("n3")]);
     const cause = /^Only n1 is up\. No quorum: .* until n2 or n3 returns/;
-    await page.getByRole("alert").filter({ hasText: cause }).waitFor();
+    await page.locator("#no-quorum", { hasText: cause }).waitFor();
+    lostMs = Date.now();
     await page.getByText("No quorum", { exact: true }).waitFor();
     await fitsEveryWidth("no-quorum");
-    await click("cart/anna", "Transfer…");
+    await page.locator("tbody.stale", { hasText: "cart/anna" }).waitFor();
+    await dialog().locator("form").dispatchEvent("submit");
     await dialog().getByText(cause).waitFor();
   });
 
-  it("says that no node responds, and offers none, when the node to which it has switched dies last", async () => {
+  it("has the whole outage in its history, as holdfast failovers does", async () => {
     await page.keyboard.press("Escape");
     await turnTo("Cluster");
+    await until("it is longer than an election", WITHIN_MS, () => Date.now() - lostMs > 5_000);
+    const restartMs = Date.now();
     cluster.startNode("n2");
+    await page
+      .locator(".move", { hasText: /The quorum was lost\..*It was back at/ })
+      .first()
+      .waitFor();
+    await fitsEveryWidth("outage");
+    const { outages } = JSON.parse((await cluster.cli("failovers", "-o", "json")).stdout) as {
+      outages: ReturnType<typeof outageRow>[];
+    };
+    const { id, when, until: back } = outages.at(-1) ?? assert.fail();
+    assert.ok(Date.parse(when) < restartMs - 2_000 && Date.parse(back) > restartMs, `${when} to ${back}`);
+    assert.match((await cluster.cli("failovers")).stdout, / no quorum/);
+    assert.match((await cluster.cli("failovers", "show", id)).stdout, /The quorum was back at/);
+  });
+
+  it("says that no node responds, and offers none, when the node to which it has switched dies last", async () => {
     await page.getByRole("heading", { name: /^n3 is down/ }).waitFor();
     await cluster.kill("n1");
     await page.getByRole("heading", { name: "Only n2 is up." }).waitFor();

@@ -146,6 +146,8 @@ describe("a node's console", function () {
       assert.equal((await plan(`?pass=${wrong}`, { ...elsewhere, authorization })).status, 403);
       const asked = await plan(`?pass=${wrong}`, {}, "OPTIONS");
       assert.equal(asked.headers.get("access-control-allow-origin"), null);
+      // A page can read that its login has ended.
+      assert.equal((await plan(`?pass=${wrong}`, {}, "GET")).headers.get("access-control-allow-origin"), "*");
     }
     assert.equal((await fetch(`${addresses[2]}/?pass=${pass}`)).status, 403);
   });
@@ -196,7 +198,7 @@ describe("a node's console", function () {
       while (!more.some(({ owner }) => owner === drained))
         more.push(await connect({ nodes: [cluster.node(drained).grpc], clientName: "late" }));
       await confirm.click();
-      await page.getByText("The cluster has changed.").waitFor();
+      await page.getByText("What it would do has changed.").waitFor();
       assert.deepEqual(await operations(), []);
       await page.locator("dialog form").evaluate((form) => {
         for (const _ of [1, 2]) form.dispatchEvent(new Event("submit", { cancelable: true }));

@@ -92,7 +92,9 @@ describe("holdfast console where operators are told apart", function () {
     };
     assert.equal((await page.request.post(new URL("/user", page.url()).href, user)).status(), 403);
     const change = { headers: { "x-holdfast-console": "1" }, data: { kind: "drain", target: "n1" } };
-    assert.equal((await page.request.post(new URL("/change", page.url()).href, change)).status(), 403);
+    const plan = await page.request.post(new URL("/plan", page.url()).href, change);
+    const confirmed = { ...change, data: { ...change.data, ...((await plan.json()) as { hash: string }) } };
+    assert.equal((await page.request.post(new URL("/change", page.url()).href, confirmed)).status(), 403);
   });
 
   it("greys nothing for an operator", async () => {

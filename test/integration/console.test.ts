@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { askAny } from "../../src/admin/ask.js";
+import { askInTurn } from "../../src/admin/ask.js";
 import type { FailoverRow } from "../../src/admin/failovers.js";
 import { makeContext } from "../../src/cli/context.js";
 import { consoleOnLoopback, type LoopbackConsole } from "../../src/cli/commands/console.js";
@@ -137,7 +137,7 @@ describe("the console", function () {
         for (const keys of servers) await keys.leave();
       }
       for (const name of ["peer", NAME])
-        await askAny({ endpoints, timeoutMs: WITHIN_MS }, "RemoveServer", { name, dropKeys: true });
+        await askInTurn({ endpoints, timeoutMs: WITHIN_MS }, "RemoveServer", { name, dropKeys: true });
 
       const large = join(cluster.folder, "large.bin");
       const content = Buffer.alloc(UPLOAD_BYTES, "holdfast");
@@ -147,7 +147,7 @@ describe("the console", function () {
       await page.getByRole("button", { name: "Upload" }).waitFor();
       // The console opens its session to list the directory, and the button does not wait for that.
       const owner = await until("the console's session is known", WITHIN_MS, async () => {
-        const { sessions } = await askAny({ endpoints, timeoutMs: WITHIN_MS }, "ListSessions", {});
+        const { sessions } = await askInTurn({ endpoints, timeoutMs: WITHIN_MS }, "ListSessions", {});
         return sessions.find(({ clientName }) => clientName === "console")?.owner;
       });
       // It leads as well: both have to be taken over.

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
-import { readFileSync, renameSync } from "node:fs";
+import { readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { EXIT } from "../../src/cli/exit-codes.js";
 import { connect, connectKeys, type Handle, type Session } from "../../src/client/index.js";
 import { TestCluster, until } from "./cluster.js";
 import { fileLoad } from "./file-load.js";
@@ -48,6 +49,14 @@ describe("the worst days of a cluster", function () {
 
   it("all data folders are lost: a snapshot on one host brings the cluster back, twice, and clients go on with their locks", async () => {
     const file = join(cluster.folder, "snapshot");
+    const serverOf = (server: string) => connectKeys({ nodes: cluster.endpoints.split(","), server });
+    const [saver, alarmMs] = [serverOf("saver"), Date.UTC(2100, 0)];
+    await saver
+      .objects(() => ({}))
+      .use("object", (_, key) =>
+        Promise.all([key.update((entries) => entries.set("n", 7).size), key.setAlarm(alarmMs)]),
+      );
+    await saver.leave();
     const saved = await cluster.cli("snapshot", "save", file);
     assert.equal(saved.code, 0, saved.stderr);
     assert.match((await cluster.cli("snapshot", "status", file)).stdout, /is valid/);
@@ -65,7 +74,7 @@ describe("the worst days of a cluster", function () {
         /confirmation is required.*--yes/,
       );
       const restored = await cluster.cli("snapshot", "restore", file, "--config", config, "--yes");
-      assert.match(restored.stdout, /1 session, 1 handle, 1 lock, 0 keys/, restored.stderr);
+      assert.match(restored.stdout, /1 session, 1 handle, 1 lock, 1 key/, restored.stderr);
       cluster.startAll();
       if (time === "second") await appended("2");
       const other = await session.open(`demo:/${time}`, { disposition: "open-if", deadlineMs: WITHIN_MS });
@@ -75,7 +84,22 @@ describe("the worst days of a cluster", function () {
         assert.ok(grant.token > token, `${grant.token} follows ${token}`);
         token = grant.token;
       }
-      const keys = connectKeys({ nodes: cluster.endpoints.split(","), server: time, leaseMs: 10_000 });
+      assert.equal(await session.tryLock("job"), null);
+      await until("status tells of the wait", WITHIN_MS, async () => {
+        const { stdout, stderr } = await cluster.cli("status");
+        return /grants no locks for .* more.*resume-grants.*GRANTS_WAITING/s.test(stdout + stderr);
+      });
+      const resume = async (...flags: string[]) => (await cluster.cli("resume-grants", ...flags)).code;
+      assert.deepEqual(
+        [await resume(), await resume("--now"), await resume("--now", "--reason", "all have stopped")],
+        [EXIT.precondition, EXIT.usage, EXIT.ok],
+      );
+      await (await session.lock("job")).release();
+      const keys = serverOf(time);
+      const stored = await keys
+        .objects(() => ({}))
+        .use("object", (_, key) => [key.entries.get<number>("n"), key.alarm]);
+      assert.deepEqual(stored, [7, alarmMs]);
       const key = await keys.claim("k", Buffer.of());
       await keys.leave();
       assert.ok((key.epoch ?? 0) > epoch, `epoch ${key.epoch} follows ${epoch}`);
@@ -144,5 +168,35 @@ describe("a member that is recovered although it was behind", function () {
     cluster.environment.clear();
     cluster.startNode("n1");
     assert.equal(Buffer.from(await handle.read(0, 100)).toString(), "answered");
+  });
+});
+
+describe("a cluster that is founded again", function () {
+  this.timeout(300_000);
+  let cluster: TestCluster;
+  const sessions: Session[] = [];
+  after(async () => {
+    for (const session of sessions) session.abandon();
+    await cluster?.destroy();
+  });
+
+  it("has greater tokens, and tells an observer of the former one", async () => {
+    cluster = await TestCluster.start(1);
+    const program = async () => {
+      sessions.push(await connect({ nodes: [cluster.endpoints], deadlineMs: WITHIN_MS }));
+      return sessions.at(-1) as Session;
+    };
+    const first = await program();
+    for (let i = 0; i < 20; i++) await (await first.lock("leader")).release();
+    const { token } = await first.lock("leader");
+    const observer = (await program()).observe("leader")[Symbol.asyncIterator]();
+    assert.equal((await observer.next()).value?.token, token);
+    const told = assert.rejects(observer.next(), /another cluster has taken the place/);
+    first.abandon();
+    await cluster.kill("n1");
+    rmSync(join(cluster.node("n1").data, "db"), { recursive: true });
+    cluster.startAll();
+    await told;
+    assert.ok((await (await program()).lock("leader")).token > token);
   });
 });

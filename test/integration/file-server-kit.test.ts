@@ -9,7 +9,7 @@ import {
   type RunningServer,
   type StopPoint,
 } from "../../src/testing/index.js";
-import { freePorts, TestCluster, until } from "./cluster.js";
+import { freePorts, TestCluster } from "./cluster.js";
 import { Supervised } from "./supervised.js";
 
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
@@ -256,11 +256,8 @@ class Instance implements RunningServer {
     return this.#server.kill();
   }
 
-  async stopped(): Promise<void> {
-    await until("the server stops itself", 60_000, () => {
-      const stat = readFileSync(`/proc/${this.#server.pid}/stat`, "utf8");
-      return stat.slice(stat.lastIndexOf(")") + 2).startsWith("T");
-    });
+  stopped(): Promise<void> {
+    return this.#server.stopped();
   }
 
   resume(): void {

@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 import { EXIT } from "../../src/cli/exit-codes.js";
 import { quoted } from "../../src/wire/shell.js";
 import { sambaConfig } from "../protocols/smb/samba.js";
-import { bin, ended, until } from "./cluster.js";
+import { bin, ended, freePorts, until } from "./cluster.js";
 import { followKeyGuide } from "./key-guide.js";
 import { stepsOf, typeSteps } from "./terminal.js";
 import { startUp, type Up } from "./up.js";
@@ -83,27 +83,46 @@ describe("the first steps after holdfast up", function () {
       holdfast: `${quoted(process.execPath)} ${quoted(bin)}`,
     }));
 
-  it("the README's lock survives a forced transfer and a kill", async () => {
-    const [lock = "", handles = "", transfer = "", kill = "", handlesAgain = ""] =
-      README.match(/(?<=^\$ ).*/gm) ?? [];
+  it("the README's counter survives the kill of its server", async () => {
+    const ports = await freePorts(2);
+    const local = (text: string) =>
+      text.replaceAll(/\b880([12])\b/g, (_, which) => String(ports[Number(which) - 1]));
+    const steps = stepsOf(README)
+      .slice(0, 5)
+      .map(({ command, output }) => ({ command, output: output.map(local) }));
+    const endpoints = /export HOLDFAST_ENDPOINTS=(\S+)/.exec(up.said)?.[1] ?? assert.fail(up.said);
+    const cwd = fileURLToPath(new URL("../../..", import.meta.url));
+    await typeSteps(steps, { cwd, env: { HOLDFAST_ENDPOINTS: endpoints, no_proxy: "*" } }, (command) =>
+      local(command)
+        .replaceAll("node ", `${quoted(process.execPath)} `)
+        .replace("curl ", "curl -s "),
+    );
+  });
+
+  it("a lock survives a forced transfer and a kill", async () => {
+    const handles = "npx holdfast handles";
     const heldBesides = (line: string, former: string) =>
       until("a node has the lock", WITHIN_MS, async () => {
         const [, id, owner] = /^(\w+) +(n\d) +open .* 1 +\.cluster:/m.exec(await must(line)) ?? [];
         return owner === undefined || owner === former ? null : { id, owner };
       });
-    const holder = start(`exec ${lock.replace(/ &$/, "")}`);
+    const holder = start("exec npx holdfast lock backup -- sleep 600");
     const end = ended(holder);
     try {
       const first = await heldBesides(handles, "");
-      const { code, stdout, stderr } = await ended(start(transfer.replace("ee00efe6d5ed", first.id ?? "")));
+      const { code, stdout, stderr } = await ended(
+        start(`npx holdfast transfer --handle ${first.id} --force --reason test`),
+      );
       assert.equal(code, 0, stderr);
       const [, from = ""] = /(n\d) .* moved /.exec(stdout) ?? assert.fail("nothing has moved");
-      const [note] = /^note: .*, and /m.exec(README) ?? assert.fail("the README has no note");
-      assert.ok(stderr.includes(note.replace("n2", from)), stderr);
+      assert.ok(
+        stderr.includes(`note: ${from} is up: it is asked to release; if it does not within 3000 ms`),
+        stderr,
+      );
       assert.match(stderr, /^no lease was revoked$/m);
       const second = await heldBesides(handles, from);
-      await must(kill.replace("n3", second.owner));
-      const third = await heldBesides(handlesAgain, second.owner);
+      await must(`kill -9 $(cat data/${second.owner}/pid)`);
+      const third = await heldBesides(handles, second.owner);
       assert.deepEqual([second.id, third.id, holder.exitCode], [first.id, first.id, null]);
       assert.match(
         (await ended(start("npx holdfast lock backup --wait 3s -- true"))).stderr,

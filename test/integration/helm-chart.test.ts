@@ -19,7 +19,13 @@ const helm = (...args: string[]) => execFileSync("helm", args, { encoding: "utf8
 
 /** The chart's first object of each kind. */
 function render(...values: string[]) {
-  const text = helm("template", "hf", CHART, `--set=${["image=holdfast:1", ...values].join()}`);
+  const text = helm(
+    "template",
+    "hf",
+    CHART,
+    "--skip-tests",
+    `--set=${["image=holdfast:1", ...values].join()}`,
+  );
   const objects = parseAllDocuments(text).map((document) => document.toJS());
   return Object.fromEntries(objects.toReversed().map((object) => [object.kind, object]));
 }

@@ -157,67 +157,21 @@ describe("the highly available examples", function () {
     for (const [id, digest] of digests) assert.equal(digestOf(readFileSync(join(directory, id))), digest, id);
   });
 
-  it("lose no acknowledged message of a room through a kill and a transfer", async () => {
-    const [a, b, c] = await start("room");
-    const own = run;
-    const enter = async ({ port }: ExampleServer) => {
-      const socket = new WebSocket(`ws://127.0.0.1:${port}/lobby`).on("error", () => {});
-      const closed = new Promise((resolve) => socket.on("close", resolve));
-      const first = await Promise.race([once(socket, "message").catch(() => null), closed.then(() => null)]);
-      return { socket, closed, history: first && (JSON.parse(String(first[0])) as string[]) };
-    };
-    (await enter(a)).socket.close();
-    const acknowledged: string[] = [];
-    const closeCodes = new Set<unknown>();
-    let sent = 0;
-    /** Each phase has a few messages, so that the room's state can hold them all. */
-    let sentMax = 0;
-    const talk = async (server: ExampleServer) => {
-      while (!own.isOver) {
-        const known = [...acknowledged];
-        const { socket, closed, history } = await enter(server);
-        if (history === null) continue;
-        assert.deepEqual(
-          known.filter((text) => !history.includes(text)),
-          [],
-        );
-        let mine = "";
-        socket.on("message", (data: Buffer) => {
-          if (!(JSON.parse(String(data)) as string[]).includes(mine)) return;
-          acknowledged.push(mine);
-          mine = "";
-        });
-        const timer = setInterval(() => {
-          if (own.isOver) socket.close();
-          else if (mine === "" && sent < sentMax) socket.send((mine = String(++sent)));
-        }, 5);
-        closeCodes.add(await closed);
-        clearInterval(timer);
-      }
-    };
-    const talkers = Promise.all([b, c].map(talk));
-    const goesOn = () => {
-      const before = acknowledged.length;
-      sentMax = sent + 2_000;
-      return Promise.race([
-        talkers,
-        until("messages are acknowledged", WITHIN_MS, () => acknowledged.length >= before + 20),
-      ]);
-    };
-    await goesOn();
-    await a.end("SIGKILL");
-    await goesOn();
-    await a.start();
-    await must("transfer", "--key", "rooms/lobby", "--to", a.name);
-    await goesOn();
-    own.isOver = true;
-    await talkers;
-    const { socket, history } = await enter(b);
-    socket.close();
-    assert.deepEqual(
-      acknowledged.filter((text) => !history?.includes(text)),
-      [],
-    );
-    assert.ok(closeCodes.has(1006) && closeCodes.has(1012), String([...closeCodes]));
+  it("carry a room's WebSocket through nginx, as the guide configures it", async function () {
+    if (!existsSync(NGINX)) {
+      console.log("      SKIPPED: it takes the Debian package nginx-light");
+      this.skip();
+    }
+    const ports = (await start("room")).map(({ port }) => port);
+    const [port = 0] = await freePorts(1);
+    nginx = await startNginx(join(cluster.folder, "nginx-rooms"), port, guidesNginx(port, ports));
+    // nginx gives each connection to the next server, so two of these are forwarded.
+    for (const text of ["one", "two", "three"]) {
+      const socket = new WebSocket(`ws://127.0.0.1:${port}/hall`);
+      await once(socket, "message");
+      socket.send(text);
+      assert.equal(String((await once(socket, "message"))[0]), JSON.stringify([text]));
+      socket.close();
+    }
   });
 });

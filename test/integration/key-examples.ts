@@ -56,6 +56,10 @@ export class ExampleServer {
     this.#child?.kill("SIGSTOP");
   }
 
+  resume(): void {
+    this.#child?.kill("SIGCONT");
+  }
+
   async end(signal?: NodeJS.Signals): Promise<number | string | null> {
     return this.#child === undefined ? null : end(this.#child, signal);
   }

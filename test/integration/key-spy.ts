@@ -4,11 +4,12 @@ import {
   processRuntime,
   ResumeKeys,
 } from "../../src/client/index.js";
-import { resolveOptions } from "../../src/client/options.js";
+import { resolveOptions } from "../../src/client/connection/options.js";
 
 /** Counts what a server sends about keys, and can cut it off from its lease. */
 export class Spy extends GrpcClientNetwork {
   calls = 0;
+  claims = 0;
   looks = 0;
   isSilent = false;
 
@@ -18,6 +19,7 @@ export class Spy extends GrpcClientNetwork {
     stream.send = (frame) => {
       for (const { command, query } of frame.calls ?? [frame]) {
         if (command || query?.key) this.calls++;
+        if (command?.claimKey) this.claims++;
         if (query?.nodes) this.looks++;
       }
       send(frame);

@@ -1,7 +1,7 @@
-/** The example leaders in Go, Python and JavaScript, built as the guide says. */
+/** The example leaders in Go, Python, Java and JavaScript, built as the guide says. */
 import assert from "node:assert/strict";
 import { execFile, spawnSync } from "node:child_process";
-import { cpSync, existsSync, mkdirSync, readFileSync } from "node:fs";
+import { cpSync, existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
@@ -25,19 +25,27 @@ export function has(program: string, ...args: string[]): boolean {
 
 export function hasOtherLanguages(): boolean {
   const hasGo = has("go", "version") && existsSync("/usr/share/gocode/src/google.golang.org/grpc");
-  return hasGo && has(PYTHON, "-c", "import grpc, grpc_tools");
+  return hasGo && hasPython() && has("javac", "-version") && existsSync("/usr/bin/grpc_java_plugin");
+}
+
+export function hasPython(): boolean {
+  return has(PYTHON, "-c", "import grpc, google.protobuf") && existsSync("/usr/bin/grpc_python_plugin");
+}
+
+/** Leaves `proto`, and Python's `stubs` of all contracts, in the directory. */
+export async function pythonStubs(directory: string): Promise<void> {
+  cpSync(join(root, "proto"), join(directory, "proto"), { recursive: true });
+  await shellIn(directory, commandsWith("--python_out").split("\nPYTHONPATH")[0] ?? "");
 }
 
 export function shellIn(directory: string, script: string) {
   const env = { ...process.env, HOME: directory, no_proxy: "127.0.0.1" };
-  return promisify(execFile)("sh", ["-ec", script], { cwd: directory, env });
+  return promisify(execFile)("bash", ["-ec", script], { cwd: directory, env });
 }
 
 /** Leaves the program `leader`, and Python's `stubs` and `examples`, in the directory. */
 export async function buildLeaders(directory: string): Promise<void> {
-  for (const name of ["proto", "examples"])
-    cpSync(join(root, name), join(directory, name), { recursive: true });
-  mkdirSync(join(directory, "stubs"));
-  const stubs = "-I proto --python_out=stubs --grpc_python_out=stubs proto/holdfast/v1/locks.proto";
-  await shellIn(directory, `${PYTHON} -m grpc_tools.protoc ${stubs}\n${commandsWith("go build")}`);
+  cpSync(join(root, "examples"), join(directory, "examples"), { recursive: true });
+  await pythonStubs(directory);
+  await shellIn(directory, commandsWith("go build"));
 }

@@ -1,12 +1,14 @@
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
-import { once } from "node:events";
-import { mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { type AddressInfo, connect, createServer, type Socket } from "node:net";
+import { cpSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
+import { Authority } from "../../src/cli/certs/authority.js";
+import { connect } from "../../src/client/index.js";
 import { quoted } from "../../src/wire/shell.js";
+import { OneNode } from "../node/shares/one-node.js";
 import { bin, ended, TestCluster, until } from "./cluster.js";
 import {
   buildLeaders,
@@ -17,70 +19,37 @@ import {
   root,
   shellIn,
 } from "./leader-programs.js";
+import { buildDrivers, type Language, LANGUAGES } from "./lock-modules.js";
 import { stepsOf, typeSteps } from "./terminal.js";
+import { Way } from "./ways.js";
 
 const WITHIN_MS = 90_000;
-const TURNS = ["go", "python", "script", "second", "last"];
-const FOLLOWER_PY = `from holdfast_locks import Locks
-for holder in Locks.from_environment().observe("leader"):
-    print(holder.value if holder else "nobody", flush=True)`;
-const FOLLOWER_GO = `package main
-import ("context"; "fmt"; "log"; pb "holdfast/v1")
-func main() {
-  log.Fatal(Must(FromEnvironment()).Observe(context.Background(), "leader", func(holder *pb.ObserveReply) {
-    if holder == nil { fmt.Println("nobody") } else { fmt.Println(holder.Value) }
-  }))
-}`;
-
-/** A host's way to the nodes. Once it is cut, nothing passes and nothing is closed. */
-async function wayTo(cluster: TestCluster) {
-  const sockets = new Set<Socket>();
-  let isCut = false;
-  const pass = (from: Socket, to: Socket) => {
-    sockets.add(from);
-    from.on("data", (data) => isCut || to.write(data)).on("error", () => {});
-    from.on("close", () => isCut || to.destroy());
-  };
-  const servers = cluster.nodes.map(({ grpc }) =>
-    createServer((near) => {
-      const far = connect(Number(grpc.split(":")[1]), "127.0.0.1");
-      pass(near, far);
-      pass(far, near);
-    }).listen(0, "127.0.0.1"),
-  );
-  await Promise.all(servers.map((server) => once(server, "listening")));
-  return {
-    nodes: servers.map((server) => `127.0.0.1:${(server.address() as AddressInfo).port}`).join(","),
-    cut: () => void (isCut = true),
-    close: () => {
-      for (const server of servers) server.close();
-      for (const socket of sockets) socket.destroy();
-    },
-  };
-}
+const TURNS = ["go", "python", "java", "script"];
 
 describe("named locks in other languages", function () {
   this.timeout(400_000);
   let cluster: TestCluster;
   let directory = "";
-  const undo: (() => void)[] = [];
+  const undo: (() => unknown)[] = [];
 
   before(async () => {
     directory = mkdtempSync(join(tmpdir(), "holdfast-leaders-"));
     cluster = await TestCluster.start();
   });
+  afterEach(async () => {
+    for (const step of undo.splice(0).reverse()) await step();
+  });
   after(async () => {
-    for (const step of undo) step();
     await cluster?.destroy();
     rmSync(directory, { recursive: true, force: true });
   });
 
   const shell = (script: string) => shellIn(directory, script);
 
-  it("a leader on the module for Python or Go has at most 15 lines", () => {
-    for (const language of ["py", "go"]) {
-      const text = readFileSync(join(root, `examples/leader.${language}`), "utf8");
-      assert.ok(text.trimEnd().split("\n").length <= 15, language);
+  it("a leader on the module for Python, Go or Java has at most 15 lines", () => {
+    for (const file of ["leader.py", "go/leader/main.go", "java/Leader.java"]) {
+      const text = readFileSync(join(root, "examples", file), "utf8");
+      assert.ok(text.trimEnd().split("\n").length <= 15, file);
     }
   });
 
@@ -116,95 +85,179 @@ describe("named locks in other languages", function () {
     assert.equal((await cluster.cli("lock", "--wait", "0", "backup", "--", "true")).code, 0);
   });
 
-  it("leaders in Go, Python and JavaScript take turns, through a killed node, a cut-off holder and a recall", async function () {
-    if (!hasOtherLanguages()) this.skip();
-    await buildLeaders(directory);
-    writeFileSync(join(directory, "examples/follower.go"), FOLLOWER_GO);
-    await shell(commandsWith("go build").split("\n").slice(2).join("\n").replaceAll("leader", "follower"));
+  describe("on the modules for Python, Go and Java", () => {
+    let drivers: Record<Language, string[]>;
+    before(async function () {
+      if (!hasOtherLanguages()) this.skip();
+      await buildLeaders(directory);
+      drivers = await buildDrivers(directory);
+    });
 
-    const log = join(directory, "leaders");
-    const written = () => readFileSync(log, "utf8").split("\n").slice(0, -1);
-    const start = (nodes: string, program: string, ...args: string[]): ChildProcess => {
-      const isFollower = args.at(-1) === "follower";
-      const PYTHONPATH = `${join(directory, "stubs")}:${join(directory, "examples")}`;
+    function start(
+      [program = "", ...args]: readonly string[],
+      variables: NodeJS.ProcessEnv,
+      output?: number,
+    ): ChildProcess {
+      const env = { PATH: process.env["PATH"], PYTHONPATH: "stubs:examples", ...variables };
       const child = spawn(program, args, {
-        stdio: ["ignore", isFollower ? "pipe" : openSync(log, "a"), "pipe"],
-        env: { ...process.env, no_proxy: "127.0.0.1", HOLDFAST_ENDPOINTS: nodes, PYTHONPATH },
+        cwd: directory,
+        env,
+        stdio: ["ignore", output ?? "pipe", "pipe"],
       });
       undo.push(() => child.kill("SIGKILL"));
       return child;
-    };
-    const followers = [[join(directory, "follower")], [PYTHON, "-c", FOLLOWER_PY]].map(
-      ([program = "", ...args]) => {
-        const seen: string[] = [];
-        const { stdout } = start(cluster.endpoints, program, ...args, "follower");
-        createInterface(stdout ?? assert.fail()).on("line", (line) => seen.push(line));
-        return seen;
-      },
-    );
-    const followersSee = (name: string) =>
-      until(`the followers see ${name}`, WITHIN_MS, () => followers.every((seen) => seen.at(-1) === name));
-    await followersSee("nobody");
-    const leads = async (name: string, leader: ChildProcess) => {
-      const from = written().length;
-      const isBusy = () =>
-        written()
-          .slice(from)
-          .filter((line) => line.startsWith(name)).length > 30;
-      await until(`${name} leads`, WITHIN_MS, () => isBusy() || leader.exitCode !== null);
-      assert.equal(leader.exitCode, null, `${name} has ended: ${leader.stderr?.read()}`);
-      await followersSee(name);
-    };
-    const waiting = (count: number) =>
-      until(`locks shows ${count} waiters`, WITHIN_MS, async () => {
-        const [lock] = await cluster.items<{ owner: string; waiters: unknown[] }>("locks");
-        return lock?.waiters.length === count ? lock : null;
+    }
+
+    function drive(language: Language, args: readonly string[], variables: NodeJS.ProcessEnv) {
+      const child = start([...drivers[language], ...args], variables);
+      const lines: string[] = [];
+      let errors = "";
+      createInterface(child.stdout ?? assert.fail()).on("line", (line) => lines.push(line));
+      child.stderr?.on("data", (data: Buffer) => (errors += data.toString()));
+      const says = async (...expected: string[]) => {
+        const what = `${language} says ${expected.join()}`;
+        await until(what, WITHIN_MS, () => lines.length >= expected.length).catch(() => {});
+        assert.deepEqual(lines, expected, `${what}, not ${lines.join()}: ${errors}`);
+      };
+      return { lines, says };
+    }
+
+    async function wayTo(nodes: readonly string[]): Promise<Way> {
+      const way = await Way.to(nodes);
+      undo.push(() => way.close());
+      return way;
+    }
+
+    const waiting = (name: string, count: number) =>
+      until(`${name} has ${count} waiters`, WITHIN_MS, async () => {
+        const locks = await cluster.items<{ name: string; owner: string; waiters: unknown[] }>("locks");
+        return locks.find((lock) => JSON.stringify(lock).includes(name) && lock.waiters.length === count);
       });
 
-    const ofGo = await wayTo(cluster);
-    undo.push(ofGo.close);
-    const go = start(ofGo.nodes, join(directory, "leader"), "go");
-    await leads("go", go);
-    const python = start(cluster.endpoints, PYTHON, join(directory, "examples/leader.py"), "python");
-    const { owner } = await waiting(1);
-    await cluster.kill(owner);
-    await leads("go", go);
-    await waiting(1);
-    ofGo.cut();
-    const endOfGo = ended(go);
-    await leads("python", python);
-    const script = start(cluster.endpoints, process.execPath, join(root, "examples/leader.mjs"), "script");
-    await waiting(1);
-    const endOfPython = ended(python);
-    const transfer = await cluster.cli("transfer", "--lock", "leader");
-    assert.match(transfer.stdout, /^lock leader has passed from holder \S+ to script\n$/, transfer.stderr);
-    await leads("script", script);
+    /** They mostly wait, so they run side by side. */
+    async function inEachLanguage(test: (language: Language) => Promise<void>): Promise<void> {
+      for (const each of await Promise.allSettled(LANGUAGES.map(test)))
+        if (each.status === "rejected") throw each.reason;
+    }
 
-    // Python tells of a loss first too.
-    const ofPython = await wayTo(cluster);
-    undo.push(ofPython.close);
-    const second = start(ofPython.nodes, PYTHON, join(directory, "examples/leader.py"), "second");
-    await waiting(1);
-    script.kill("SIGKILL");
-    await leads("second", second);
-    const last = start(cluster.endpoints, join(directory, "leader"), "last");
-    await waiting(1);
-    ofPython.cut();
-    await leads("last", last);
+    it("Go compiles every contract in a module", () =>
+      shell(`cp -R examples/go all; cd all
+        protoc -I ../proto --go_out=module=holdfast.internal/go:. --go-grpc_out=module=holdfast.internal/go:. ../proto/holdfast/v1/*.proto
+        go build -gcflags='-N -l' ./v1`));
 
-    for (const end of [endOfGo, endOfPython]) assert.equal((await end).code, 0);
-    for (const seen of followers) assert.deepEqual(seen, ["nobody", ...TURNS]);
-    const turns = written()
-      .filter((line, i, all) => line !== all[i - 1])
-      .map((line) => line.split(" "));
-    assert.deepEqual(
-      turns.map(([name]) => name),
-      TURNS,
-    );
-    const tokens = turns.map(([, token]) => Number(token));
-    assert.deepEqual(
-      tokens,
-      [...new Set(tokens)].sort((a, b) => a - b),
-    );
+    it("behind a single address, each waits, holds and observes through silent connections, and tells of a loss first", () =>
+      inEachLanguage(async (language) => {
+        const name = `single-${language}`;
+        const session = await connect({ nodes: cluster.endpoints.split(",") });
+        undo.push(() => session.close());
+        const nodes = cluster.endpoints.split(",");
+        const [ofHolder, ofObserver] = [await wayTo(nodes), await wayTo(nodes)];
+        const first = await session.lock(name, { value: "first" });
+        const holder = drive(language, ["hold", name], { HOLDFAST_ENDPOINTS: `127.0.0.1:${ofHolder.port}` });
+        const observer = drive(language, ["observe", name], {
+          HOLDFAST_ENDPOINTS: `127.0.0.1:${ofObserver.port}`,
+        });
+        await observer.says("first");
+        await waiting(name, 1);
+        ofHolder.silence();
+        ofObserver.silence();
+        await first.release();
+        await holder.says("held");
+        await observer.says("first", "module");
+
+        ofHolder.silence();
+        const next = session.lock(name, { value: "next" }).then(() => [...holder.lines]);
+        next.catch(() => {});
+        // That is longer than its timeout.
+        assert.equal(await Promise.race([next, sleep(11_000, "waits")]), "waits");
+        await holder.says("held");
+        ofHolder.cut();
+        assert.deepEqual(await next, ["held", "lost"]);
+        await observer.says("first", "module", "next");
+      }));
+
+    it("each reads its certificate at each dial, and uses no proxy", async () => {
+      const node = new OneNode(true);
+      undo.push(() => node.stop());
+      await node.start([]);
+      const stranger = new Authority(join(node.directory, "stranger"));
+      stranger.create(2);
+      stranger.issue("anna", [], 2);
+      const proxy = await wayTo([`127.0.0.1:${node.ports.http}`]);
+      await inEachLanguage(async (language) => {
+        const files = join(node.directory, language);
+        cpSync(join(node.directory, "stranger"), files, { recursive: true });
+        const way = await wayTo([`127.0.0.1:${node.ports.grpc}`]);
+        const holder = drive(language, ["hold", language], {
+          // Go takes no proxy to 127.0.0.1, and this address leads there too.
+          HOLDFAST_ENDPOINTS: `0.0.0.0:${way.port}`,
+          HOLDFAST_TLS_CA: join(files, "ca.crt"),
+          HOLDFAST_TLS_CERT: join(files, "anna.crt"),
+          HOLDFAST_TLS_KEY: join(files, "anna.key"),
+          HOLDFAST_TLS_NAME: "localhost",
+          https_proxy: `http://127.0.0.1:${proxy.port}`,
+          JAVA_TOOL_OPTIONS: `-Dhttps.proxyHost=127.0.0.1 -Dhttps.proxyPort=${proxy.port} -Dhttp.nonProxyHosts=`,
+        });
+        await until(`${language} dials`, WITHIN_MS, () => way.dials > 1 || proxy.dials > 0);
+        assert.deepEqual([holder.lines, proxy.dials], [[], 0]);
+        cpSync(join(node.directory, "certs"), files, { recursive: true });
+        await holder.says("held");
+      });
+    });
+
+    it("their leaders and that in JavaScript take turns, through recalls and a killed node", async () => {
+      const log = join(directory, "leaders");
+      const written = () => readFileSync(log, "utf8").split("\n").slice(0, -1);
+      const programs: Record<string, string[]> = {
+        go: [join(directory, "leader")],
+        python: [PYTHON, "examples/leader.py"],
+        java: [...drivers.java.slice(0, -1), "Leader"],
+        script: [process.execPath, join(root, "examples/leader.mjs")],
+      };
+      const variables = { HOLDFAST_ENDPOINTS: cluster.endpoints };
+      const observers = LANGUAGES.map((language) => drive(language, ["observe", "leader"], variables));
+      const leads = async (name: string) => {
+        await Promise.all(
+          observers.map(({ says }) => says("nobody", ...TURNS.slice(0, TURNS.indexOf(name) + 1))),
+        );
+        const from = written().length;
+        await until(
+          `${name} leads`,
+          WITHIN_MS,
+          () =>
+            written()
+              .slice(from)
+              .filter((line) => line.startsWith(name)).length > 10,
+        );
+      };
+      await Promise.all(observers.map(({ says }) => says("nobody")));
+      const ends = [];
+      for (const [at, name] of TURNS.entries()) {
+        ends.push(ended(start([...(programs[name] ?? []), name], variables, openSync(log, "a"))));
+        await (at === 0 ? leads(name) : waiting("leader", at));
+      }
+      // Each of the three has asked the first node of its list.
+      await cluster.kill("n1");
+      await leads("go");
+      await waiting("leader", TURNS.length - 1);
+      for (const [at, name] of TURNS.slice(1).entries()) {
+        const transfer = await cluster.cli("transfer", "--lock", "leader");
+        assert.equal(transfer.code, 0, transfer.stderr);
+        await leads(name);
+        assert.equal((await ends[at])?.code, 0);
+      }
+      const turns = written()
+        .filter((line, i, all) => line !== all[i - 1])
+        .map((line) => line.split(" "));
+      assert.deepEqual(
+        turns.map(([name]) => name),
+        TURNS,
+      );
+      const tokens = turns.map(([, token]) => Number(token));
+      assert.deepEqual(
+        tokens,
+        [...new Set(tokens)].sort((a, b) => a - b),
+      );
+    });
   });
 });

@@ -38,6 +38,28 @@ describe("a cluster without shares", function () {
     }
   });
 
+  it("explains a lock, and ends the wait for it at --timeout", async () => {
+    const session = await connect({ nodes: cluster.nodes.map(({ grpc }) => grpc), clientName: "anna" });
+    const explained = async () => (await cluster.cli("explain", "lock", "explained")).stdout;
+    try {
+      assert.equal(await explained(), "lock explained is free\nNext: no action needed\n");
+      const { token } = await session.lock("explained", { value: "here" });
+      assert.equal((await cluster.cli("lock", "--timeout", "3s", "explained", "--", "true")).code, 124);
+      const waiter = cluster.cli("lock", "explained", "--", "true");
+      await until("it waits", 60_000, async () => (await explained()).includes("1 client waits"));
+      const text = await explained();
+      assert.match(
+        text,
+        new RegExp(`^anna holds it with token ${token}, .*"here"\n.*: true waits in place 1\n`),
+      );
+      assert.match(text, /Next: to pass it on: holdfast transfer --lock explained\n$/);
+      await session.close();
+      assert.equal((await waiter).code, 0);
+    } finally {
+      await session.close();
+    }
+  });
+
   it("runs a short job once with --min-hold", async () => {
     const holder = spawn(
       process.execPath,

@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { cp } from "node:fs/promises";
+import { join } from "node:path";
 import { askEach, askInTurn } from "../../src/admin/ask.js";
 import * as present from "../../src/client/index.js";
 import { NEWEST_LEVEL } from "../../src/state/index.js";
@@ -39,6 +41,7 @@ describeInSoak("a cluster of two programs", function () {
     await cluster?.destroy();
   });
 
+  const leftBy = (name: string) => join(cluster.folder, `left-by-${name}`);
   const addresses = () => cluster.nodes.map(({ grpc }) => grpc);
   const statuses = async () =>
     (await askEach({ endpoints: addresses(), timeoutMs: CALL_MS }, "GetStatus", {})).map((response) =>
@@ -82,27 +85,22 @@ describeInSoak("a cluster of two programs", function () {
       await Promise.all(works.map((work) => work.round()));
       await operated(dies);
     }
-    assert.deepEqual(await levels(), [9, 9, 9]);
+    assert.deepEqual(await levels(), [14, 14, 14]);
     const { stderr } = await cluster.cli("status");
     assert.match(
       stderr,
-      /a rolling upgrade is in progress: the cluster version stays at 9 until n2 can run a newer one/,
+      /a rolling upgrade is in progress: the cluster version stays at 14 until n2 can run a newer one/,
     );
   });
 
-  it("has one state: each program writes what the other makes of the same log", async () => {
-    const left = new Map<string, Awaited<ReturnType<typeof readDirectory>>>();
+  it("goes on when a member of each program is stopped, and its data is copied", async () => {
     for (const name of ["n1", "n2"]) {
       await cluster.kill(name, "SIGTERM");
-      left.set(name, await readDirectory(cluster.node(name).data));
+      await cp(join(cluster.node(name).data, "db"), join(leftBy(name), "db"), { recursive: true });
       cluster.startNode(name);
       await cluster.untilReady([name]);
     }
-    const { entries } = left.get("n2") ?? assert.fail();
-    for (const [name, { applied, state }] of left) {
-      assert.ok(applied > 200, `${name} has applied ${applied} entries`);
-      assertSame(state, replayed(entries, applied), name);
-    }
+    await Promise.all(works.map((work) => work.check()));
   });
 
   it("rises to the newest level once the last one is upgraded, and all is still there", async () => {
@@ -121,7 +119,17 @@ describeInSoak("a cluster of two programs", function () {
     cluster.programs.set("n1", program);
     const { code, stderr } = await cluster.startNode("n1").ended;
     assert.equal(code, 66);
-    const versions = `format version ${NEWEST_LEVEL}; this program knows 9`;
+    const versions = `format version ${NEWEST_LEVEL}; this program knows 14`;
     assert.match(stderr, new RegExp(`${versions}.*start a version of holdfast at least as new`));
+  });
+
+  // It comes last, since a replay holds the event loop, on which the key servers of this process renew their leases.
+  it("had one state: each program has written what the other makes of the same log", async () => {
+    const { entries } = await readDirectory(leftBy("n2"));
+    for (const name of ["n1", "n2"]) {
+      const { applied, state } = await readDirectory(leftBy(name));
+      assert.ok(applied > 200, `${name} has applied ${applied} entries`);
+      assertSame(state, replayed(entries, applied), name);
+    }
   });
 });

@@ -16,21 +16,22 @@ import {
   ResumeKeys,
   type v1,
 } from "../../src/client/index.js";
-import { resolveOptions } from "../../src/client/options.js";
+import { resolveOptions } from "../../src/client/connection/options.js";
 import { limits } from "../../src/wire/limits.js";
 import { freePorts, TestCluster, until } from "./cluster.js";
 
 const WITHIN_MS = 60_000;
 const NO_STATE = new Uint8Array(0);
 const EXAMPLE = fileURLToPath(new URL("../../../examples/idempotent-server.mjs", import.meta.url));
-const returning = <T>(response: T) => ({ intent: () => null, effect: () => response });
-const NEVER = { intent: () => null, effect: () => assert.fail("the effect runs again") };
+const returning = <T>(response: T) => ({ fingerprint: null, intent: () => null, effect: () => response });
+const NEVER = { fingerprint: null, intent: () => null, effect: () => assert.fail("the effect runs again") };
 const THROWING = { intent: () => null, effect: () => Promise.reject(new Error("the disk is full")) };
 
 /** An effect that ends when the test says so. */
 function slowEffect() {
   const slow = {
     runs: 0,
+    fingerprint: null,
     end: (_response: string) => {},
     intent: () => null,
     effect: () => new Promise<string>((end) => Object.assign(slow, { runs: slow.runs + 1, end })),
@@ -149,6 +150,7 @@ describe("requests under resume keys, on three nodes", function () {
     ] as const)
       await assert.rejects(keys.once(group, { ...NEVER, intent: () => intent }), message);
     const steps = {
+      fingerprint: null,
       intent: () => ({ absent: undefined }),
       effect: (intent: object) => [intent, new Date(0)],
     };

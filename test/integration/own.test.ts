@@ -16,7 +16,6 @@ import {
   type ResumeKeys,
   type RoutedKey,
   type RouteOptions,
-  v1,
 } from "../../src/client/index.js";
 import { TestCluster, until } from "./cluster.js";
 import { type Spy, spiedKeys } from "./key-spy.js";
@@ -95,10 +94,8 @@ describe("owned keys, on three nodes", function () {
       const moved = must("transfer", "--key", group, "--to", `${group}-b`);
       assert.equal((await aborted(first.key)).code, ErrorCode.NOT_OWNER);
       first.end();
-      const late = assert.rejects(
-        a.own(group, () => assert.fail()),
-        hasCode(ErrorCode.NOT_OWNER),
-      );
+      assert.ok(await a.own(group, ({ signal }) => signal.aborted), "a step of the last function joins it");
+      assert.throws(first.key.checkLease, hasCode(ErrorCode.LEASE_LOST));
       assert.ok(second.key.signal.aborted);
       assert.equal(await a.once(group, 1, { intent: () => null, effect: () => "paid" }), "paid");
       assert.match(stateOf(second.key), /paid/);
@@ -106,7 +103,8 @@ describe("owned keys, on three nodes", function () {
       second.key.checkLease();
       assert.equal(await ownerOf(b), "a");
       second.end();
-      await Promise.all([moved, late]);
+      await moved;
+      await assert.rejects(a.own(group, stateOf), hasCode(ErrorCode.NOT_OWNER));
       assert.match(await b.own(group, stateOf), /paid/);
       // This server had registered before it first called own.
       await must("transfer", "--key", group, "--to", `${group}-a`);
@@ -150,10 +148,10 @@ describe("owned keys, on three nodes", function () {
       await b.register();
       const left = a.leave();
       assert.equal((await aborted(key)).code, ErrorCode.STOPPING);
-      await assert.rejects(a.own(group, stateOf), hasCode(ErrorCode.STOPPING));
-      await key.store(Buffer.from("last"));
+      await a.own(group, (step) => step.store(Buffer.from("last")));
       end();
       await left;
+      await assert.rejects(a.own(group, stateOf), hasCode(ErrorCode.STOPPING));
       assert.equal(await b.own(group, stateOf), "last");
     });
 
@@ -165,14 +163,18 @@ describe("owned keys, on three nodes", function () {
       const atPeer = await until("the key moves", WITHIN_MS, () => b.keys.own(group, () => [signal.aborted]));
       assert.deepEqual(atPeer, [true]);
       assert.throws(key.checkLease, hasCode(ErrorCode.LEASE_LOST));
-      await assert.rejects(key.store(Buffer.from("late")), hasCode(ErrorCode.STALE_EPOCH));
+      await assert.rejects(key.store(Buffer.from("late")), hasCode(ErrorCode.LEASE_LOST));
+      await assert.rejects(
+        a.keys.store(group, key.epoch, Buffer.from("late")),
+        hasCode(ErrorCode.STALE_EPOCH),
+      );
     });
 
     it("keeps a key from expiring while a function runs, and does not count on it afterwards", async () => {
       const [a, b] = [server("a", { resolve: () => null }).keys, server("b").keys];
       const { key, end } = await hold(a);
       // The function has begun under a key without a time to live.
-      await a.once(group, { intent: () => null, effect: () => null, ttlMs: 3_000 });
+      await a.once(group, { fingerprint: null, intent: () => null, effect: () => null, ttlMs: 3_000 });
       await b.claim(`${group}/clock`, new Uint8Array(0), { ttlMs: 3_000 });
       await until("a later key expires", WITHIN_MS, async () => !(await b.get(`${group}/clock`)));
       assert.deepEqual([await ownerOf(b), key.signal.aborted], ["a", false]);
@@ -181,9 +183,20 @@ describe("owned keys, on three nodes", function () {
       await assert.rejects(a.own(group, stateOf), hasCode(ErrorCode.NOT_OWNER));
     });
 
-    it("aborts when an operator removes the key", async () => {
+    it("ends before an operator's removal deletes the key", async () => {
+      const { keys } = server("a");
+      const { key, end } = await hold(keys);
+      const removed = must("keys", "remove", group, "--yes");
+      await aborted(key);
+      assert.equal(await ownerOf(keys), "a");
+      end();
+      await removed;
+      assert.equal(await keys.get(group), null);
+    });
+
+    it("aborts when an operator removes the key with --now", async () => {
       const { key } = await hold(server("a").keys);
-      await must("keys", "remove", group, "--yes");
+      await must("keys", "remove", group, "--yes", "--now", "--reason", "test");
       assert.equal((await aborted(key)).code, ErrorCode.UNKNOWN_KEY);
       assert.throws(key.checkLease, hasCode(ErrorCode.LEASE_LOST));
     });
@@ -357,6 +370,7 @@ describe("owned keys, on three nodes", function () {
       a.http.prependListener("request", ({ socket }: IncomingMessage) => {
         const destroy = socket.destroy.bind(socket);
         socket.destroy = () => socket;
+        socket.write = () => true;
         a.http.once("done", destroy);
       });
       const hanging = ask(b);
@@ -405,10 +419,10 @@ describe("owned keys, on three nodes", function () {
       const got = await response;
       let hasLeft = false;
       const left = b.keys.leave().then(() => (hasLeft = true));
-      await until("b is down", WITHIN_MS, async () => {
+      await until("b is leaving", WITHIN_MS, async () => {
         const asked = { endpoints: cluster.endpoints.split(","), timeoutMs: WITHIN_MS };
         const { nodes } = await askAny(asked, "ListNodes");
-        return !nodes.some(({ name, status }) => name === `${group}-b` && status === v1.NodeStatus.NODE_UP);
+        return nodes.some(({ name, leaving }) => name === `${group}-b` && leaving);
       });
       assert.equal(hasLeft, false);
       finish?.();
@@ -528,13 +542,13 @@ describe("owned keys, on three nodes", function () {
       await must("pause", "--for", "10m");
       const b = await balancing("b");
       try {
-        await looked(b);
+        await looked(a);
         assert.deepEqual(await countsOf(a.keys), [16, 0, 0]);
       } finally {
         await must("resume");
       }
       await until("the other keys move", WITHIN_MS, async () => (await countsOf(a.keys))[1] === 4);
-      await looked(b);
+      await looked(a, b);
       assert.deepEqual(await countsOf(a.keys), [12, 4, 0]);
       assert.ok((await placesOf(a.keys))["a"]?.every((place) => place.includes("placed/")));
     });

@@ -4,7 +4,7 @@ import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { access } from "../../src/wire/access.js";
 import { GrpcClientNetwork } from "../../src/client/index.js";
-import type { ClientStream } from "../../src/client/transport-api.js";
+import type { ClientStream } from "../../src/client/connection/transport-api.js";
 import { filenodeLimits } from "../../src/filenode/options.js";
 import { realClock, realRandom } from "../../src/runtime/index.js";
 import { ErrorCode } from "../../src/wire/errors.js";

@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
-import { type ChildProcess, execFileSync, spawn } from "node:child_process";
+import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect, connectKeys, type Session } from "../../src/client/index.js";
+import { watchdogsOf } from "../watchdog/beside.js";
 import { bin, ended, TestCluster, until } from "./cluster.js";
 import { has, root } from "./leader-programs.js";
 
@@ -43,11 +44,7 @@ describe("the watchdog of a program", function () {
     return child;
   }
 
-  const watchdogsOf = ({ pid }: ChildProcess) =>
-    execFileSync("ps", ["-o", "pid=,args=", "--ppid", String(pid)], { encoding: "utf8" })
-      .split("\n")
-      .filter((line) => line.includes("watchdog"))
-      .map((line) => Number.parseInt(line));
+  const watchdogOf = (child: ChildProcess) => until("it runs", SOON_MS, () => watchdogsOf(child)[0]);
   const runs = (pid: number) =>
     existsSync(`/proc/${pid}`) && !readFileSync(`/proc/${pid}/stat`, "utf8").includes(") Z ");
   const job = (name: string, script: string, ...flags: string[]) =>
@@ -75,6 +72,7 @@ describe("the watchdog of a program", function () {
       await session.lock("unwatched");
       await (await connect({ nodes })).lock("second", { watchdog: true });
       ${LOCK("first")}`);
+    await watchdogOf(child);
     const watchdogs = watchdogsOf(child);
     assert.equal(watchdogs.length, 1);
     process.kill(-(child.pid as number), "SIGKILL");
@@ -113,8 +111,8 @@ describe("the watchdog of a program", function () {
   it("tells the program when it is gone", async () => {
     const child = await program(LOCK("bereft"));
     const said = once(child.stderr as NodeJS.ReadableStream, "data");
-    process.kill(watchdogsOf(child)[0] as number, "SIGKILL");
-    assert.match(String(await said), /HOLDFAST_NO_WATCHDOG.*has ended with SIGKILL.*after their timeouts/);
+    process.kill(await watchdogOf(child), "SIGKILL");
+    assert.match(String(await said), /HOLDFAST_NO_WATCHDOG.*its process has ended.*after their timeouts/);
   });
 
   it("outlives a container's program under the guide's first process, and warns as the first process itself", async function () {

@@ -1,20 +1,19 @@
 import assert from "node:assert/strict";
-import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { type ChildProcess, spawn } from "node:child_process";
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { connect } from "../../src/client/index.js";
 import { itInSoak } from "../soak.js";
 import { ended, type Ended, TestCluster, until } from "./cluster.js";
+import { hasPython, PYTHON, pythonStubs } from "./leader-programs.js";
 
 /** The checkout: above dist/test/integration. */
 const root = join(dirname(fileURLToPath(import.meta.url)), "..", "..", "..");
 const WITHIN_MS = 90_000;
 /** Of each program that appends. */
 const LINES = 200;
-/** Debian's own, which has its packages. */
-const PYTHON = "/usr/bin/python3";
 
 /** The programs in examples/ that the manual explains, each as a process of its own, while nodes are killed. */
 describe("the recipes of the manual", function () {
@@ -135,18 +134,14 @@ describe("the recipes of the manual", function () {
     );
   });
 
-  it("calls.py: so does a client in Python, with stubs that Debian's grpc_tools generates", async function () {
-    if (spawnSync(PYTHON, ["-c", "import grpc, grpc_tools"]).status !== 0) this.skip();
+  it("calls.py: so does a client in Python, with the stubs of all contracts", async function () {
+    if (!hasPython()) this.skip();
     const stubs = mkdtempSync(join(tmpdir(), "holdfast-stubs-"));
     try {
-      const contracts = readdirSync(join(root, "proto/holdfast/v1")).map(
-        (name) => `proto/holdfast/v1/${name}`,
-      );
-      const options = ["-I", "proto", `--python_out=${stubs}`, `--grpc_python_out=${stubs}`];
-      execFileSync(PYTHON, ["-m", "grpc_tools.protoc", ...options, ...contracts], { cwd: root });
+      await pythonStubs(stubs);
       const written = () => lines("calls.log").filter((line) => line.startsWith("python "));
       const args = [join(root, "examples", "calls.py"), "python", String(LINES)];
-      const program = run(PYTHON, args, { PYTHONPATH: stubs, no_proxy: "127.0.0.1" });
+      const program = run(PYTHON, args, { PYTHONPATH: join(stubs, "stubs"), no_proxy: "127.0.0.1" });
       await until("it writes", WITHIN_MS, () => written().length > 10 || program.child.exitCode !== null);
       if (program.child.exitCode !== null) assert.fail(`it ended early: ${(await program.end).stderr}`);
       await killOwnerOf("python", program.child);

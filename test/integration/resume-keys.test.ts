@@ -13,7 +13,7 @@ import {
   processRuntime,
   ResumeKeys,
 } from "../../src/client/index.js";
-import { resolveOptions } from "../../src/client/options.js";
+import { resolveOptions } from "../../src/client/connection/options.js";
 import { limits } from "../../src/wire/limits.js";
 import { bin, TestCluster, until } from "./cluster.js";
 import { followKeyGuide } from "./key-guide.js";
@@ -59,7 +59,7 @@ describe("resume keys on three nodes", function () {
     return stdout + stderr;
   }
 
-  // It comes first, since the page shows the epochs of a new cluster.
+  // It comes first, since the page lists all keys.
   it("do what the guide prints", () =>
     followKeyGuide(readFileSync(new URL("../../../docs/coding/resume-keys.md", import.meta.url), "utf8"), {
       directory: cluster.folder,

@@ -165,10 +165,13 @@ describe(`a rolling upgrade from release ${LATEST_RELEASE}, with the default lea
       job.child.stdin?.end();
       const { code, stdout, stderr } = await job.ended;
       assert.equal(code, 0, stderr);
-      assert.ok((await session.lock("nightly")).token > Number.parseInt(stdout, 10));
-      const outdated = await lockOfRelease("--wait", "0", "--", "echo", "ran").ended;
-      assert.deepEqual([outdated.code, outdated.stdout], [1, ""]);
-      assert.match(outdated.stderr, /update the holdfast command/);
+      const lock = await session.lock("nightly");
+      assert.ok(lock.token > Number.parseInt(stdout, 10));
+      const blocked = await lockOfRelease("--wait", "0", "--", "echo", "ran").ended;
+      assert.deepEqual([blocked.code === 0, blocked.stdout], [false, ""]);
+      await lock.release();
+      const free = await lockOfRelease("--", "echo", "ran").ended;
+      assert.deepEqual([free.code, free.stdout], [0, "ran\n"], free.stderr);
     } finally {
       await session.close();
     }

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { connect, connectKeys } from "../../src/client/index.js";
+import { connect, connectKeys, type Entries } from "../../src/client/index.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 import { limits } from "../../src/wire/limits.js";
 import { TestCluster, until } from "./cluster.js";
@@ -33,11 +33,29 @@ describe("nodes with heaps of 128 MB", function () {
           ),
         ),
       );
+    const closed: string[] = [];
+    const objects = keys.objects(() => ({ close: (why) => closed.push(why) }), {
+      idleMs: Infinity,
+      onError() {},
+    });
+    const update = (change: (entries: Entries) => unknown) =>
+      objects.use("object", (_, key) => key.update(change));
     try {
+      await update((entries) => entries.set("small", 1));
       await fill(8, limits.keyStateBytesMax, 50);
       await untilFull(limits.keyBytesMax, 16);
       await untilFull(8, 0);
       await assert.rejects(fill(8, limits.keyStateBytesMax), { code: ErrorCode.DISK_FULL });
+      // A commit that fails closes its object, and the next one can still make room.
+      await assert.rejects(
+        update((entries) => entries.set("large", new Uint8Array(60_000))),
+        { code: ErrorCode.DISK_FULL },
+      );
+      assert.deepEqual(await update((entries) => [entries.has("large"), entries.delete("small")]), [
+        false,
+        true,
+      ]);
+      assert.deepEqual(closed, ["lost"]);
     } finally {
       keys.close();
     }

@@ -1,4 +1,5 @@
 import { type ChildProcess, spawn } from "node:child_process";
+import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { until } from "./cluster.js";
 
@@ -16,10 +17,11 @@ export class Supervised {
   #ready = false;
   #closed = false;
 
-  /** `args`: the arguments of node for an incarnation. */
+  /** `args`: the arguments of the program for an incarnation. */
   constructor(
     private readonly incarnation: number,
     private readonly args: (incarnation: number) => readonly string[],
+    private readonly program = process.execPath,
   ) {
     this.#start();
   }
@@ -31,6 +33,14 @@ export class Supervised {
   /** Resolves when it takes calls. */
   async ready(): Promise<void> {
     await until("the server takes calls", 60_000, () => this.#ready);
+  }
+
+  /** Resolves when it has stopped itself. */
+  async stopped(): Promise<void> {
+    await until("the server stops itself", 60_000, () => {
+      const stat = readFileSync(`/proc/${this.pid}/stat`, "utf8");
+      return stat.slice(stat.lastIndexOf(")") + 2).startsWith("T");
+    });
   }
 
   resume(): void {
@@ -51,7 +61,7 @@ export class Supervised {
     if (this.#starts === STARTS_MAX) throw new Error(`the server has ended ${STARTS_MAX} times`);
     const args = this.args(this.incarnation * STARTS_MAX + this.#starts++);
     this.#ready = false;
-    const child = spawn(process.execPath, args, { cwd: projectRoot, stdio: ["ignore", "pipe", "inherit"] });
+    const child = spawn(this.program, args, { cwd: projectRoot, stdio: ["ignore", "pipe", "inherit"] });
     this.#child = child;
     child.stdout.once("data", () => (this.#ready = true));
     child.once("exit", (code) => {

@@ -28,7 +28,8 @@ export async function typeSteps(
   let printed = "";
   for (const stream of [bash.stdout, bash.stderr])
     stream.setEncoding("utf8").on("data", (text: string) => (printed += text));
-  const words = (text: string) => text.replaceAll(/ +/g, " ");
+  // Fencing tokens begin at the date.
+  const words = (text: string) => text.replaceAll(/ +/g, " ").replaceAll(/\b\d{16}\b/g, "TOKEN");
   try {
     for (const { command, output } of steps) {
       printed = "";

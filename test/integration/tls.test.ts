@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { Client, credentials, Metadata, type ServiceError } from "@grpc/grpc-js";
 import { demoPassword, USERS_FILE } from "../../src/cli/demo-user.js";
-import { clientSecurity } from "../../src/client/grpc-network.js";
+import { clientSecurity } from "../../src/client/connection/grpc-network.js";
 import { FORWARDED, ON_BEHALF_OF } from "../../src/protocols/grpc/forward.js";
 import { fromServiceError } from "../../src/wire/grpc-errors.js";
 import type { v1 } from "../../src/wire/index.js";

@@ -112,7 +112,7 @@ describe("programs on Linux 6.1 mounts of the virtual IP keep their bytes and lo
       }
     }, KILL_STALL_MS));
 
-  // In CI, the mounts go through a kill and a drain.
+  // In CI, a mount goes through the rolling upgrade of shared-storage/deploy.
   itInSoak("through a graceful restart of each node", async () => {
     const restartAll = async () => {
       // The host with the virtual IP goes first, for as long as it is one that has not had its turn.

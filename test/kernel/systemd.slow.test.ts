@@ -10,7 +10,6 @@ import { Network } from "../lab/network.js";
 import { buildDeb, DEB_PROGRAMS, installRelease } from "../package/deb.js";
 import { needRegistry } from "../package/npm.js";
 import { SERVICE_ID } from "../service-user.js";
-import { describeInSoak } from "../soak.js";
 import { until } from "../until.js";
 import { bash } from "./client.js";
 import { Writer } from "./writer.js";
@@ -33,8 +32,7 @@ const SERVICES =
 const contentOf = (directories: string) =>
   `find ${directories} -name .holdfast -prune -o -printf '%p %U %m\\n' -type f -exec sha256sum {} + | sort`;
 
-// In CI, shared-storage/coordinators-alone installs the package and runs its units under systemd, without a guest.
-describeInSoak("the Debian package and its units under systemd", function () {
+describe("the Debian package and its units under systemd", function () {
   this.timeout(2 * WITHIN_MS);
   let network: Network | undefined;
   let guest: Guest;

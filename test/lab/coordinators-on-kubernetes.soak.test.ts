@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { stepsOf } from "../integration/terminal.js";
+import { releaseDeb } from "../package/deb.js";
 import { until } from "../until.js";
 import { NODE_NAMES } from "./addresses.js";
 import { REGISTRY } from "./kubernetes/control-plane.js";
@@ -12,6 +13,7 @@ import { WITHIN_MS } from "./processes.js";
 
 const PAGE = readFileSync(join(CHECKOUT, "docs/operating/coordinators.md"), "utf8");
 const IMAGE = `${REGISTRY}/holdfast:1`;
+const UPGRADE = "helm upgrade holdfast /usr/lib/holdfast/deploy/helm --reset-then-reuse-values";
 /** Of examples/leader.mjs. */
 const LOCK_TIMEOUT_MS = 10_000;
 const KEYS = 10;
@@ -21,7 +23,7 @@ const KEY_SERVER = `
 import { setTimeout as sleep } from "node:timers/promises";
 import { connectKeys } from "holdfast/client";
 const tls = { caFile: "/tls/ca.crt", certFile: "/tls/tls.crt", keyFile: "/tls/tls.key" };
-const keys = connectKeys({ nodes: ["holdfast.default:7401"], tls, server: "keys-a", leaseMs: 10_000, onLeaseLost: () => process.exit(75) });
+const keys = connectKeys({ nodes: ["holdfast.default:7401"], tls, server: "keys-a", onLeaseLost: () => process.exit(75) });
 const owned = [];
 for (let i = 0; i < ${KEYS}; i++) owned.push({ name: "app/" + i, ...(await keys.claim("app/" + i, Buffer.of())) });
 for (let round = 1; ; round++, await sleep(1_000)) {
@@ -52,7 +54,7 @@ describe("coordinators on Kubernetes, by the manual's commands", function () {
   const eventually = <T>(what: string, look: () => Promise<T | false | undefined>) =>
     until(what, 3 * WITHIN_MS, look, 2_000) as Promise<T>;
   const items = async (command: string) => JSON.parse(await lab.must(`${command} -o json`)).items;
-  const holdfast = (words: string) => `kubectl exec service/holdfast -- holdfast ${words}`;
+  const holdfast = (words: string, at = "service/holdfast") => `kubectl exec ${at} -- holdfast ${words}`;
   const pods = (label: string): Promise<Pod[]> => items(`kubectl get pods -l ${label}`);
   const coordinators = () => pods("app.kubernetes.io/component=coordinator");
   const lastLine = async (pod: string) => (await lab.must(`kubectl logs --tail=1 ${pod}`)).trim();
@@ -80,8 +82,8 @@ describe("coordinators on Kubernetes, by the manual's commands", function () {
       return undefined;
     });
 
-  const keyEpochs = async () =>
-    (await items(holdfast("keys"))).map(({ key, owner, epoch }: Record<string, unknown>) => [
+  const keyEpochs = async (at?: string) =>
+    (await items(holdfast("keys", at))).map(({ key, owner, epoch }: Record<string, unknown>) => [
       key,
       owner,
       epoch,
@@ -98,15 +100,47 @@ describe("coordinators on Kubernetes, by the manual's commands", function () {
       );
       return lab.must(`${holdfast("status")} 2>&1`);
     });
+    await assertProgramsGoOn();
+  }
+
+  /** `at` is a pod that runs. */
+  async function assertProgramsGoOn(at?: string): Promise<void> {
     const round = Number(await lastLine("keys-a"));
     await eventually("the key server stores", async () => Number(await lastLine("keys-a")) > round);
-    assert.deepEqual(await keyEpochs(), epochs);
+    assert.deepEqual(await keyEpochs(at), epochs);
     assert.equal(
       (await lab.must(`kubectl logs --since=5s ${holder.pod} | uniq`)).trim(),
       `${holder.pod} ${holder.token}`,
     );
     for (const { metadata, status } of await pods("app"))
       assert.equal(status.containerStatuses?.[0]?.restartCount ?? 0, 0, `${metadata.name} was restarted`);
+  }
+
+  /** Waits for the guide's leader, and starts a key server beside it. */
+  async function startPrograms(): Promise<void> {
+    holder = await untilHolder(0);
+
+    const { spec } = JSON.parse(await lab.must("kubectl get deployment leader -o json")).spec.template;
+    spec.containers[0].command = ["node", "--input-type=module", "--eval", KEY_SERVER];
+    assert.equal(spec.containers[0].image, IMAGE);
+    const metadata = { name: "keys-a", labels: { app: "keys" } };
+    await lab.must("kubectl create -f -", JSON.stringify({ apiVersion: "v1", kind: "Pod", metadata, spec }));
+    await eventually("the key server stores", async () => Number(await lastLine("keys-a")) > 0);
+    epochs = await keyEpochs();
+    assert.equal((epochs as unknown[]).length, KEYS);
+  }
+
+  /** A node of Kubernetes that has neither of the two programs, its coordinator, and another coordinator. */
+  async function spareNode(): Promise<{ node: string; pod: string; other: string }> {
+    const needed = (await pods("app")).filter(({ metadata }) =>
+      [holder.pod, "keys-a"].includes(metadata.name),
+    );
+    const node =
+      NODE_NAMES.find((name) => needed.every(({ spec }) => spec.nodeName !== name)) ?? assert.fail();
+    const all = await coordinators();
+    const nameOf = (isThere: boolean) =>
+      all.find(({ spec }) => (spec.nodeName === node) === isThere)?.metadata.name ?? assert.fail();
+    return { node, pod: nameOf(true), other: nameOf(false) };
   }
 
   before(async function () {
@@ -135,16 +169,7 @@ describe("coordinators on Kubernetes, by the manual's commands", function () {
     const steps = stepsBelow("On Kubernetes");
     assert.ok(steps.length <= 4, "more than four commands");
     await follow(steps);
-    holder = await untilHolder(0);
-
-    const { spec } = JSON.parse(await lab.must("kubectl get deployment leader -o json")).spec.template;
-    spec.containers[0].command = ["node", "--input-type=module", "--eval", KEY_SERVER];
-    assert.equal(spec.containers[0].image, IMAGE);
-    const metadata = { name: "keys-a", labels: { app: "keys" } };
-    await lab.must("kubectl create -f -", JSON.stringify({ apiVersion: "v1", kind: "Pod", metadata, spec }));
-    await eventually("the key server stores", async () => Number(await lastLine("keys-a")) > 0);
-    epochs = await keyEpochs();
-    assert.equal((epochs as unknown[]).length, KEYS);
+    await startPrograms();
     await follow(stepsBelow("Look at the cluster"));
     await assertUnharmed();
   });
@@ -167,11 +192,7 @@ describe("coordinators on Kubernetes, by the manual's commands", function () {
   });
 
   it("keeps them while a node is drained, and lets no second pod go", async () => {
-    const needed = (await pods("app")).filter(({ metadata }) =>
-      [holder.pod, "keys-a"].includes(metadata.name),
-    );
-    const node = NODE_NAMES.find((name) => needed.every(({ spec }) => spec.nodeName !== name));
-    const other = (await coordinators()).find(({ spec }) => spec.nodeName !== node)?.metadata.name;
+    const { node, other } = await spareNode();
     await lab.must(`kubectl drain ${node} --timeout=5m`);
     const eviction = JSON.stringify({ apiVersion: "policy/v1", kind: "Eviction", metadata: { name: other } });
     const { stderr } = await lab.shell(
@@ -190,6 +211,44 @@ describe("coordinators on Kubernetes, by the manual's commands", function () {
     await follow(stepsBelow("What a program notices"));
     await assertUnharmed();
     for (const { metadata } of await coordinators()) assert.ok(!before.includes(metadata.uid), metadata.name);
+  });
+
+  it("keeps them through helm upgrade while the first pod is down", async () => {
+    const [first, ...rest] = await coordinators();
+    await lab.must(`kubectl cordon ${first?.spec.nodeName}; kubectl delete pod holdfast-0`);
+    await lab.must(`${UPGRADE} --set config.logLevel=info`);
+    await eventually("the last pod waits", async () =>
+      (await lab.shell(holdfast("status", "holdfast-1"))).stderr.includes("STOP_DELAYED"),
+    );
+    // Longer than the default grace period of a pod, and than the programs' leases.
+    const round = Number(await lastLine("keys-a"));
+    await eventually("40 rounds are stored", async () => Number(await lastLine("keys-a")) > round + 40);
+    await assertProgramsGoOn("holdfast-1");
+    assert.deepEqual(lives((await coordinators()).slice(1)), lives(rest));
+    await lab.must(`kubectl uncordon ${first?.spec.nodeName}`);
+    await assertUnharmed();
+  });
+
+  it("keeps them, and every pod, through wrong settings", async () => {
+    const before = lives(await coordinators());
+    assert.match((await lab.shell(`${UPGRADE} --set config.loglevel=warn`)).stderr, /loglevel/);
+    const { code, stdout, stderr } = await lab.shell(`${UPGRADE} --set config.options.electionTicks=4`);
+    assert.notEqual(code, 0);
+    assert.match(stdout + stderr, /electionTicks: 4 is less than/);
+    assert.deepEqual(lives(await coordinators()), before);
+    await assertUnharmed();
+  });
+
+  it("keeps them while a node of Kubernetes is dead, whose pod has led", async () => {
+    const { node, pod, other } = await spareNode();
+    // With 6 it leads already.
+    await lab.must(`${holdfast(`leader move --to ${pod}`)} || [ $? = 6 ]`);
+    await lab.withDeadNode(node, async () => {
+      await lab.must(`kubectl wait --for=condition=Ready=Unknown node ${node} --timeout=3m`);
+      await assertProgramsGoOn(other);
+    });
+    await lab.must(`kubectl wait --for=condition=Ready node ${node} --timeout=3m`);
+    await assertUnharmed();
   });
 
   it("keeps them from three replicas to five and back, twice, and restarts none of the three", async () => {
@@ -236,6 +295,33 @@ describe("coordinators on Kubernetes, by the manual's commands", function () {
     assert.notEqual(holder.pod, killed);
     const afterKillMs = (await timeOf(holder.pod, "1")) - killedMs;
     assert.ok(afterKillMs > LOCK_TIMEOUT_MS / 2, `${afterKillMs} ms`);
+  });
+
+  it("brings the keys back from a pod's snapshot", async () => {
+    const keyNames = async () => ((await keyEpochs()) as string[][]).map(([key]) => key);
+    const before = await keyNames();
+    await lab.must("kubectl delete deployment/leader pod/keys-a --now");
+    await follow(stepsBelow("Back up and restore"));
+    assert.deepEqual(await keyNames(), before);
+  });
+
+  it("keeps lock and keys through an upgrade from the last release's chart and image", async () => {
+    mkdirSync(join(lab.home, "release"));
+    const deb = await releaseDeb(join(lab.home, "release"));
+    await lab.must(`helm uninstall holdfast --wait; kubectl delete pvc --all
+      cd release; dpkg-deb --extract ${deb} ../older
+      podman build -f ../older/usr/lib/holdfast/deploy/Dockerfile -t docker://${REGISTRY}/holdfast:0 .
+      helm install holdfast ../older/usr/lib/holdfast/deploy/helm --set image=${REGISTRY}/holdfast:0 --wait`);
+    await follow(stepsBelow("On Kubernetes").slice(-1));
+    await startPrograms();
+    await lab.must(`${UPGRADE} --set image=${IMAGE} --wait`);
+    await assertUnharmed();
+    assert.equal(
+      await lab.must(
+        "kubectl get pods -l app.kubernetes.io/component=coordinator -o jsonpath='{..containers[*].image}' | xargs -n 1 | uniq",
+      ),
+      `${IMAGE}\n`,
+    );
   });
 
   it("has changed no setting of the machine", () => assert.deepEqual(machineSysctls(), sysctls));

@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseDocument } from "yaml";
-import type { ClientTls } from "../../src/client/options.js";
+import type { ClientTls } from "../../src/client/connection/options.js";
 import { buildDeb } from "../package/deb.js";
 import { until } from "../until.js";
 import { ADDRESSES, CLIENT_VIRTUAL_IPS, forClients, MORE_STORAGE, NODE_NAMES } from "./addresses.js";

@@ -4,7 +4,10 @@ import { COORDINATOR_BUGS } from "./bugs/coordinator.js";
 import { FENCE_BUGS } from "./bugs/fences.js";
 import { FILENODE_BUGS } from "./bugs/filenode.js";
 import { LATE_MEMBER_BUGS } from "./bugs/late-member.js";
+import { HOLDER_BUGS, OWNER_BUGS } from "./bugs/holdings.js";
 import { LEAN_APPEND_BUGS, LEAN_BUGS } from "./bugs/lean.js";
+import { OBJECT_BUGS } from "./bugs/objects.js";
+import { OPERATOR_BUGS } from "./bugs/operators.js";
 import { POSIX_BUGS } from "./bugs/posix.js";
 import { RAFT_BUGS } from "./bugs/raft.js";
 import { RECLAIM_BUGS } from "./bugs/reclaims.js";
@@ -39,6 +42,10 @@ export type Finder =
   | "fences"
   | "lean"
   | "leanAppends"
+  | "leanOwners"
+  | "leanObjects"
+  | "leanHolders"
+  | "operators"
   | "damagedRocksdb"
   | "rocksdbScenes";
 
@@ -50,8 +57,12 @@ export type BugName =
   | keyof typeof FILENODE_BUGS
   | keyof typeof LATE_MEMBER_BUGS
   | keyof typeof LEAN_APPEND_BUGS
+  | keyof typeof OWNER_BUGS
+  | keyof typeof OBJECT_BUGS
+  | keyof typeof HOLDER_BUGS
   | keyof typeof LEAN_BUGS
   | keyof typeof LEGACY_STATE_BUGS
+  | keyof typeof OPERATOR_BUGS
   | keyof typeof POSIX_BUGS
   | keyof typeof RAFT_BUGS
   | keyof typeof RECLAIM_BUGS
@@ -93,6 +104,10 @@ export const BUGS: readonly KnownBug[] = [
   ...known(FENCE_BUGS, "fences"),
   ...known(LEAN_BUGS, "lean"),
   ...known(LEAN_APPEND_BUGS, "leanAppends"),
+  ...known(OWNER_BUGS, "leanOwners"),
+  ...known(OBJECT_BUGS, "leanObjects"),
+  ...known(HOLDER_BUGS, "leanHolders"),
+  ...known(OPERATOR_BUGS, "operators"),
   ...known(REPLICA_BUGS, "cluster"),
   ...known(STORAGE_BUGS, "damaged"),
   ...known(ROCKSDB_BUGS, "damagedRocksdb", "rocksdbScenes"),

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { parsePath } from "../../src/client/paths.js";
+import { parsePath } from "../../src/client/files/paths.js";
 import { shareSchema } from "../../src/node/schema/share.js";
 import { settingsOf } from "../../src/node/shares/share-settings.js";
 import { World } from "../state/harness.js";

@@ -3,6 +3,7 @@ import { defineShares, settingDoubts, settingsOf } from "../../src/node/shares/s
 import { createStateMachine, type StateMachine } from "../../src/state/index.js";
 import { LocalCoordinator } from "../filenode/local-coordinator.js";
 import type { v1 } from "../../src/wire/index.js";
+import { OLDEST_LEVEL } from "../../src/wire/oldest-version.js";
 import { TestTime } from "../filenode/world.js";
 import { linesOf } from "../conditions.js";
 
@@ -46,7 +47,7 @@ describe("settings of shares", () => {
     await Promise.resolve();
     assert.equal(known("demo")?.scaleOut, true);
     assert.deepEqual(settingDoubts(first), []);
-    coordinator.apply({ raiseLevel: { level: 2, clusterUid: "0".repeat(32) } });
+    coordinator.apply({ raiseLevel: { level: OLDEST_LEVEL, clusterUid: "0".repeat(32) } });
     coordinator.apply({ defineShare: { share: { name: "demo", uid: "one" } } });
     time.advance(1_000);
     await defined;

@@ -10,8 +10,8 @@ const NODES = ["n1", "n2", "n3"];
 
 describe("the probes of the clients' network", () => {
   /** The returned function lets rounds pass in which the probes that match fail, and tells "lost/cut off from" for each node. */
-  function cluster(level = NEWEST_LEVEL) {
-    const world = new World({ nodes: [], level });
+  function cluster() {
+    const world = new World({ nodes: [], level: NEWEST_LEVEL });
     for (const [i, name] of NODES.entries()) world.ok({ setMember: { member: { raftId: i + 1, name } } });
     let failing: RegExp;
     const networks: ClientNetwork[] = NODES.map(
@@ -50,9 +50,6 @@ describe("the probes of the clients' network", () => {
     await after(/n1/);
     assert.equal(await after(/n1|n3/, { running: 2 }), "/ /");
   });
-
-  it("wait until every member knows their reports", async () =>
-    assert.equal(await cluster(11)(/n1/), "/ / /"));
 });
 
 describe("a host's VRRP priorities", () => {

@@ -9,8 +9,8 @@ import { World } from "../state/harness.js";
 const NODES = ["n1", "n2", "n3"];
 const SIX = [10, 11, 12, 13, 14, 15].map((last) => `192.0.2.${last}`);
 
-function cluster({ level = NEWEST_LEVEL, balancesItself = false, started = NODES } = {}) {
-  const world = new World({ nodes: [], level });
+function cluster({ balancesItself = false, started = NODES } = {}) {
+  const world = new World({ nodes: [], level: NEWEST_LEVEL });
   for (const [i, name] of NODES.entries()) world.ok({ setMember: { member: { raftId: i + 1, name } } });
   const replica = {
     get state() {
@@ -47,8 +47,7 @@ function cluster({ level = NEWEST_LEVEL, balancesItself = false, started = NODES
 }
 
 describe("the plan of several virtual IPs", () => {
-  it("waits for the cluster version, and until every node has them", async () => {
-    assert.equal(await cluster({ level: 10 }).spread(), "------");
+  it("waits until every node has them", async () => {
     const { start, stop, spread } = cluster({ started: ["n1", "n2"] });
     assert.equal(await spread(), "------");
     start("n3", SIX.slice(0, 1));

@@ -48,7 +48,9 @@ describe("what is packed", function () {
 
   it("has every module that its modules import, or start as a thread or process", () => {
     const modules = packed.filter((path) => /^dist\/.*\.js$/.test(path));
-    const used = modules.flatMap((path) => namedIn(path, /(?:from |import ?\(?|new URL\()"([^"]+\.js)"/g));
+    const used = modules.flatMap((path) =>
+      namedIn(path, /(?:(?:from |import ?\(?)"(?=\.)|new URL\(")([^"]+\.js)"/g),
+    );
     assert.ok(used.includes("dist/src/bundle/tables-thread.js"));
     assert.deepEqual(
       used.filter((path) => !packed.includes(path)),

@@ -163,6 +163,12 @@ describe("an installation in an empty project", function () {
     );
     const holdfast = (...args: string[]) => runIn(project, join("node_modules", ".bin", "holdfast"), ...args);
     const port = await freeBasePort();
+    const fetches = `const keys = require("holdfast").connectKeys({ nodes: ["127.0.0.1:${port}"], server: "a" });
+      keys.fetch("b").catch((error) => console.log(error.message)).finally(() => keys.close())`;
+    assert.match(
+      await succeed(project, process.execPath, "--input-type=commonjs", "-e", fetches),
+      /fetch needs the package undici.*Next: npm install undici/,
+    );
     const status = await holdfast("--endpoints", `127.0.0.1:${port}`, "status");
     assert.deepEqual(
       [status.code, status.stderr.startsWith("no node responds. Next: ")],

@@ -59,8 +59,10 @@ describe("a release", () => {
   const node = (args: string[], env = {}) =>
     spawnSync(process.execPath, args, { cwd: root, encoding: "utf8", env: { ...process.env, ...env } });
 
-  it("runs the soak, the figures and the fixtures, each once", () => {
-    assert.equal(kindsOf(run("a")), "soak figures record");
+  it("runs the soak, all parts of CI, the figures and the fixtures, each once", () => {
+    const lines = run("a");
+    assert.equal(kindsOf(lines), "soak .ci/run figures record");
+    assert.ok(lines.includes("env PART=all .ci/run"));
     assert.deepEqual(run("a"), []);
   });
 
@@ -90,13 +92,18 @@ describe("a release", () => {
   });
 
   it("makes one release of several runs, and starts nothing that does not fit", () => {
-    timed({ "job short": 2, "job long": 40, "figures release": 30 });
+    timed({ "job short": 2, "job long": 40, "CI of a": 9.5, "figures release": 30 });
     assert.deepEqual(run("a", undefined, 1), []);
     assert.equal(kindsOf(run("a", undefined, 3)), "soak");
     assert.deepEqual(run("a", undefined, 39), []);
     assert.deepEqual(outcome, { is: "postponed", step: "soak" });
     progress().record("job long", { build: "a", passed: true });
-    assert.deepEqual(run("a", undefined, 9), [], "a step that was never timed needs ten minutes");
+    assert.deepEqual(run("a", undefined, 9), []);
+    assert.equal(
+      kindsOf(run("a", undefined, 9.9)),
+      ".ci/run",
+      "a step that was never timed needs ten minutes",
+    );
     assert.equal(kindsOf(run("a", undefined, 29)), "figures");
     assert.deepEqual(outcome, { is: "postponed", step: "figures release" });
     assert.equal(kindsOf(run("a", undefined, 31)), "figures record");
@@ -126,8 +133,13 @@ describe("a release", () => {
   });
 
   it("objects to a soak of more than five hours, the jobs that have passed included", () => {
-    const soak = [jobOf("lab", "alone"), jobOf("chaos"), jobOf("simulation", "virtual")];
-    timed({ "job lab": 200, "job chaos": 90, "job simulation": 120 });
+    const soak = [
+      jobOf("lab", "alone"),
+      jobOf("chaos"),
+      jobOf("simulation", "virtual"),
+      jobOf("model", "virtual"),
+    ];
+    timed({ "job lab": 200, "job chaos": 90, "job simulation": 95, "job model": 25 });
     assert.equal(objection(soak, progress()), null);
     progress().record("job lab", { build: "a", passed: true }, 201 * MINUTE_MS);
     assert.match(objection(soak, progress()) ?? "", /takes 301 min, .* shorten lab \(201 min\), simulation/);

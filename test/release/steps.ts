@@ -37,10 +37,12 @@ function stepsOf({ build, commit }: Candidate, progress: Progress): Step[] {
   const attempts = progress.attempts();
   const hasLateFix = Object.values(attempts).some((attempt) => attempt.build !== build);
   // Their names have the build, so each further fix needs them again. The seeds come first, since they take less time and fail more often.
-  const checksOfFix: Step[] = [
-    { name: `new seeds for ${build}`, commands: [["make", "test-soak", "MINUTES=20"]], seconds: 20 * 60 },
-    { name: `CI of ${build}`, commands: [[".ci/run"]], seconds: 60 * 60 },
-  ];
+  const seeds: Step = {
+    name: `new seeds for ${build}`,
+    commands: [["make", "test-soak", "MINUTES=20"]],
+    seconds: 20 * 60,
+  };
+  const ci: Step = { name: `CI of ${build}`, commands: [["env", "PART=all", ".ci/run"]], seconds: 75 * 60 };
   const figures = BENCHMARKS.map(
     ({ sections }): Step => ({
       name: `figures ${sections.join(",")}`,
@@ -52,7 +54,8 @@ function stepsOf({ build, commit }: Candidate, progress: Progress): Step[] {
     [process.execPath, "dist/test/compat/record.js", commit, ROOT],
   ];
   return [
-    ...(hasLateFix ? checksOfFix : []),
+    ...(hasLateFix ? [seeds] : []),
+    ci,
     ...figures,
     { name: FIXTURES, commands: fixtures, input: commit },
   ];

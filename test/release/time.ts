@@ -1,5 +1,6 @@
 /** What fits into one run of a release, and how long its soak takes. */
-import type { Job, Stage } from "../runner/plan.js";
+import type { Job } from "../runner/plan.js";
+import { queueSeconds } from "../runner/queue.js";
 import type { Progress } from "./progress.js";
 
 /** What a job or step that was never timed is taken to need. Once it has started, it runs to its end all the same. */
@@ -17,16 +18,9 @@ export function fits(seconds: number | undefined, deadline: number): boolean {
 
 export const minutesOf = (seconds: number) => `${Math.ceil(seconds / 60)} min`;
 
-/** How long `runQueue` takes for those of the jobs that were timed. */
-function queueSeconds(jobs: readonly Job[], durations: ReadonlyMap<string, number>): number {
-  const sum = (...stages: Stage[]) =>
-    jobs
-      .filter(({ stage }) => stages.includes(stage))
-      .reduce((total, job) => total + (durations.get(stepOf(job)) ?? 0), 0);
-  const others = sum("serial") + sum("costly", "parallel", "tolerant") / 2;
-  // Simulations have one lane beside the other jobs, and all three after them.
-  return others + Math.max(0, sum("virtual") - others) / 3 + sum("alone");
-}
+/** How long those of the jobs take that were timed. */
+const timedSeconds = (jobs: readonly Job[], durations: ReadonlyMap<string, number>) =>
+  queueSeconds(jobs, (job) => durations.get(stepOf(job)) ?? 0);
 
 export function jobsLeft(soak: readonly Job[], progress: Progress): Job[] {
   const attempts = progress.attempts();
@@ -40,9 +34,9 @@ export function soakLeft(soak: readonly Job[], progress: Progress): string {
   const timed = left.flatMap((job) => durations.get(stepOf(job)) ?? []);
   const parts = [`Left of the soak: ${left.length} of ${soak.length} jobs.`];
   if (timed.length > 0) {
-    const [all, longest] = [queueSeconds(left, durations), Math.max(...timed)];
+    const [all, longest] = [timedSeconds(left, durations), Math.max(...timed)];
     parts.push(
-      `Timed before: ${timed.length}, about ${minutesOf(Math.max(all, longest))} in all; the longest takes ${minutesOf(longest)}.`,
+      `Timed before: ${timed.length}, about ${minutesOf(all)} in all; the longest takes ${minutesOf(longest)}.`,
     );
   }
   if (timed.length < left.length)
@@ -55,7 +49,7 @@ export function soakLeft(soak: readonly Job[], progress: Progress): string {
 /** Null unless the jobs that were timed make the whole soak too long. */
 export function objection(soak: readonly Job[], progress: Progress): string | null {
   const durations = progress.durations();
-  const seconds = queueSeconds(soak, durations);
+  const seconds = timedSeconds(soak, durations);
   if (seconds <= SOAK_HOURS_MAX * 3600) return null;
   const longest = soak
     .map((job) => ({ name: job.name, seconds: durations.get(stepOf(job)) ?? 0 }))

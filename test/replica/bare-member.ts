@@ -5,7 +5,7 @@ import { Member } from "../../src/replica/member.js";
 import { driver } from "../../src/replica/replica.js";
 import { TermStarts } from "../../src/replica/term-starts.js";
 import { nullLog, nullMeter, type Runtime } from "../../src/runtime/index.js";
-import type { StateMachine } from "../../src/state/index.js";
+import { NEWEST_LEVEL, type StateMachine } from "../../src/state/index.js";
 import { Prng } from "../../src/testing/sim/prng.js";
 import type { Transport } from "../../src/transport/api.js";
 import { conf } from "./cluster.js";
@@ -32,7 +32,10 @@ export function bareMember(parts: BareParts = {}): Member {
     meter: nullMeter,
     ...parts.runtime,
   };
-  const machine = (parts.machine ?? { cluster: () => ({}), members: () => [] }) as StateMachine;
+  const machine = (parts.machine ?? {
+    cluster: () => ({ level: NEWEST_LEVEL }),
+    members: () => [],
+  }) as StateMachine;
   const identity = { raftId: 1, name: "n1", clusterId: "test", initialMembers: [], shares: [] };
   return new Member(
     {

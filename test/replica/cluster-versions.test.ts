@@ -1,8 +1,13 @@
 import assert from "node:assert/strict";
 import { NODE_EXIT } from "../../src/runtime/exit-codes.js";
-import { commonVersion, introductions, peerAccepted } from "../../src/replica/meetings.js";
+import type { RaftStatus } from "../../src/raft/index.js";
+import { commonVersion, introductions, meetingProblems, peerAccepted } from "../../src/replica/meetings.js";
+import { propose, proposeWaiting } from "../../src/replica/proposing.js";
+import { askForReads, readBarrier } from "../../src/replica/reads.js";
 import type { ReplicaNode } from "../../src/replica/replica.js";
-import { createStateMachine, clusterVersionOf, NEWEST_LEVEL, OLDEST_LEVEL } from "../../src/state/index.js";
+import { createStateMachine, clusterVersionOf, NEWEST_LEVEL } from "../../src/state/index.js";
+import { clusterRecord } from "../../src/state/tables/records.js";
+import { OLDEST_LEVEL } from "../../src/wire/oldest-version.js";
 import { bareMember } from "./bare-member.js";
 import { conf, memberRecord, TestCluster } from "./cluster.js";
 
@@ -52,7 +57,7 @@ describe("the cluster level", () => {
           await cluster.world.settled((leader as ReplicaNode).transferLeadership(id));
         await cluster.ready();
         await cluster.world.pass(LONG_MS);
-        assert.deepEqual(versions(cluster), [9, 9, 9]);
+        assert.deepEqual(versions(cluster), [14, 14, 14]);
       }
       await restart(cluster, older, false);
       await raised(cluster);
@@ -67,11 +72,11 @@ describe("the cluster level", () => {
     await cluster.add(4, conf());
     cluster.crash(2);
     await cluster.world.pass(LONG_MS);
-    assert.deepEqual(versions(cluster), [9, 9, 9]);
+    assert.deepEqual(versions(cluster), [14, 14, 14]);
     cluster.older.delete(2);
     await cluster.start(2);
     await cluster.world.pass(LONG_MS);
-    assert.deepEqual(versions(cluster), [9, 9, 9, 9]);
+    assert.deepEqual(versions(cluster), [14, 14, 14, 14]);
     await restart(cluster, 4, false);
     await raised(cluster);
   });
@@ -92,7 +97,7 @@ describe("the cluster level", () => {
     await cluster.world.pass(LONG_MS);
     assert.match(
       cluster.network.refusals[0] ?? "",
-      new RegExp(`member 2 supports cluster version 9, but the cluster needs version ${NEWEST_LEVEL}`),
+      new RegExp(`member 2 supports cluster version 14, but the cluster needs version ${NEWEST_LEVEL}`),
     );
     assert.deepEqual(
       [1, 2, 3].map((id) => cluster.member(id).fatal),
@@ -115,22 +120,51 @@ describe("the cluster level", () => {
   });
 
   it("keeps a program below the oldest version out, even of a cluster that has its version", () => {
-    const words = introductions(bareMember());
-    assert.match(words.hear(2, { level: 8 })?.message ?? "", /version 8, but the cluster needs version 9/);
-    assert.equal(words.hear(2, { level: 9 }), null);
+    const words = introductions(
+      bareMember({ machine: { cluster: () => clusterRecord({ level: 13 }), members: () => [] } }),
+    );
+    assert.equal(
+      words.hear(2, { level: 13, build: "0.5.0+0ebd923b" })?.message,
+      "member 2 (0.5.0+0ebd923b) is older than release 0.6.0, and cannot run beside n1: " +
+        "upgrade all nodes to 0.6.0 first, or stop all nodes and then start them with the new release",
+    );
+    assert.equal(words.hear(2, { level: 14 }), null);
+  });
+
+  it("holds back the commands and reads of a member whose leader keeps an older version, and the member says so", () => {
+    const cluster = clusterRecord({ uid: "0".repeat(32), level: 13 });
+    const sent: string[] = [];
+    const member = bareMember({
+      machine: { cluster: () => cluster, members: () => [] },
+      raft: { readIndex: () => void sent.push("read"), status: () => ({ lastIndex: 9 }) as RaftStatus },
+      transport: { send: () => void sent.push("command") },
+    });
+    member.role = { ...member.role, leaderId: 2 };
+    member.connected.add(2);
+    void propose(member, { advanceTime: {} });
+    void readBarrier(member, 1_000);
+    const look = () => {
+      proposeWaiting(member);
+      askForReads(member);
+      return meetingProblems(member).map(({ text }) => text);
+    };
+    assert.match(look().join(), /^n1 waits for cluster version 14, and the cluster is at 13/);
+    assert.deepEqual(sent, []);
+    Object.assign(cluster, { level: 14 });
+    assert.deepEqual([look(), sent], [[], ["command", "read"]]);
   });
 
   it("is not raised on the word of a stranger who speaks for a connected member", () => {
-    const member = bareMember({ config: { newestLevel: 10 } });
+    const member = bareMember({ config: { newestLevel: 15 } });
     member.position.confState = conf(1, 2);
     member.connected.add(2);
     const words = introductions(member);
-    words.hear(2, { level: 9 });
+    words.hear(2, { level: 14 });
     peerAccepted(member, 2);
-    words.hear(2, { level: 10 });
-    assert.equal(commonVersion(member), 9);
+    words.hear(2, { level: 15 });
+    assert.equal(commonVersion(member), 14);
     peerAccepted(member, 2);
-    assert.equal(commonVersion(member), 10);
+    assert.equal(commonVersion(member), 15);
   });
 
   it("ends a member that finds it raised beyond what it can apply, and nobody else", async () => {
@@ -139,13 +173,13 @@ describe("the cluster level", () => {
     if (first.raftId === 2) await cluster.world.settled(first.transferLeadership(1));
     await cluster.world.until("another one leads", () => (cluster.leader?.raftId ?? 2) !== 2);
     const leader = cluster.leader as ReplicaNode;
-    const raising = leader.propose({ raiseLevel: { level: 10, clusterUid: "ab".repeat(16) } });
+    const raising = leader.propose({ raiseLevel: { level: 15, clusterUid: "ab".repeat(16) } });
     assert.equal((await cluster.world.settled(raising)).error, undefined);
     await cluster.world.until("the older one ends", () => cluster.member(2).fatal !== null);
     assert.equal(cluster.member(2).exitCode, NODE_EXIT.dataDamaged);
     assert.match(
       cluster.member(2).fatal ?? "",
-      /raises the cluster version to 10, this release supports up to 9/,
+      /raises the cluster version to 15, this release supports up to 14/,
     );
     assert.deepEqual([cluster.member(1).fatal, cluster.member(3).fatal], [null, null]);
   });

@@ -1,9 +1,10 @@
 import type { ConfState } from "../../src/raft/index.js";
 import { createReplica, replicaDefaults, type ReplicaConfig } from "../../src/replica/index.js";
 import type { ReplicaNode } from "../../src/replica/replica.js";
-import { NEWEST_LEVEL, OLDEST_LEVEL, type StateMachine } from "../../src/state/index.js";
+import { NEWEST_LEVEL, type StateMachine } from "../../src/state/index.js";
 import { BOOTSTRAP_INDEX, NodeStorage } from "../../src/storage/index.js";
 import type { v1 } from "../../src/wire/index.js";
+import { OLDEST_LEVEL } from "../../src/wire/oldest-version.js";
 import { keyMachine } from "./key-machine.js";
 import { MemoryKv } from "./memory-kv.js";
 import { MemoryNetwork } from "./memory-network.js";

@@ -74,6 +74,23 @@ describe("replica, fitness to lead and time", () => {
     await cluster.world.until("the leader has it too", () => versionOf(leader, "z") === 1);
   });
 
+  it("lets a key that exists be claimed while all disks are nearly full, and no new one", async () => {
+    const cluster = await TestCluster.of(3, SEED, {}, createStateMachine);
+    const leader = await cluster.ready();
+    const claim = (key: string) => ({ claimKey: { key, node: "s", nodeIncarnation: 1 } });
+    for (const command of [
+      { registerNode: { node: { name: "s", incarnation: 1, foreign: true } } },
+      claim("old"),
+    ])
+      await cluster.world.settled(leader.propose(command));
+    for (const member of cluster.members.values()) member.diskLow = true;
+    await cluster.world.pass(1_000);
+    for (const at of [leader, cluster.follower()]) {
+      assert.equal((await cluster.world.settled(at.propose(claim("old")))).key?.key, "old");
+      assert.equal((await cluster.world.settled(at.propose(claim("new")))).error?.code, ErrorCode.DISK_FULL);
+    }
+  });
+
   it("has callers try again while a member with space is about to lead", async () => {
     const cluster = await TestCluster.of(3, SEED);
     const leader = await cluster.ready();

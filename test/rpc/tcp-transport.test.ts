@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Server, ServerCredentials, type ServerDuplexStream, type ServiceError } from "@grpc/grpc-js";
 import fc from "fast-check";
-import { clientSecurity } from "../../src/client/grpc-network.js";
+import { clientSecurity } from "../../src/client/connection/grpc-network.js";
 import { Certificates, dialSecurity } from "../../src/node/certificates.js";
 import { checkConfig } from "../../src/node/config.js";
 import { GrpcServer } from "../../src/rpc/server/server.js";

@@ -54,6 +54,11 @@ describe(".ci/run", function () {
     assert.match(lines.at(-3) ?? "", /^Both tiers took/);
   });
 
+  it("asks for the commit's part, and repeats what that has left out", () => {
+    const { lines } = ci("echo 3 passed, 0 failed", 'echo "PART $PART has run"; echo 4 passed, 0 failed');
+    assert.equal(lines.at(-3), "PART commit has run");
+  });
+
   it("counts and names the tests that were repeated", () => {
     const { lines } = ci("echo 3 passed, 0 failed", "echo REPEATED a: b; echo 4 passed, 0 failed");
     assert.match(lines.at(-3) ?? "", /had failed: 1$/);

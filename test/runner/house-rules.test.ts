@@ -118,17 +118,6 @@ describe("the house rules", () => {
     ]);
   });
 
-  it("keep the keyword `optional` out of the contracts", () => {
-    const problems = problemsOf({
-      "a.ts": "",
-      "../proto/holdfast/v1/a.proto": "message A { bool a = 1; optional uint32 mode = 2; }",
-      "../proto/holdfast/v1/good.proto": "message B { oneof _b { bool b = 1; } } // optional bool c = 2;",
-    });
-    assert.deepEqual(problems, [
-      `a.proto: Debian 12's grpc_tools rejects "optional"; write: oneof _mode { uint32 mode = 2; }`,
-    ]);
-  });
-
   it("reject an export that the product does not use, unless it is public", () => {
     const problems = problemsOf({
       "../package.json": JSON.stringify({ exports: { ".": { types: "./dist/src/client/index.d.ts" } } }),

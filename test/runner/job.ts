@@ -52,8 +52,12 @@ export async function runJob(job: Job, conditions: Conditions): Promise<Result> 
 function environment(job: Job): NodeJS.ProcessEnv {
   // Every Node process parses these at its start, and only a job that may ask the registry needs them.
   const certificates = mayAskRegistry(job) ? {} : { NODE_EXTRA_CA_CERTS: undefined };
-  // ONLY is meant for the runner; some programs that tests start have a setting of that name.
-  const settings = { ONLY: undefined, HOLDFAST_TEST_SOAK: job.tier === "soak" ? "1" : undefined };
+  // ONLY and PART are meant for this runner; some programs that tests start have settings of those names.
+  const settings = {
+    ONLY: undefined,
+    PART: undefined,
+    HOLDFAST_TEST_SOAK: job.tier === "soak" ? "1" : undefined,
+  };
   return { ...process.env, ...certificates, ...settings, ...job.env };
 }
 

@@ -1,7 +1,7 @@
 /**
- * `make test` (argument "fast"), `make test-slow` ("slow") and `make test-soak` ("soak"). ONLY selects areas. The last line
- * is "N passed, N failed", and the exit code says the same. `make release` adds two arguments: the file of its progress,
- * and the time by which the jobs are to have ended.
+ * `make test` (argument "fast"), `make test-slow` ("slow") and `make test-soak` ("soak"). ONLY selects areas, and PART a part
+ * of the slow tier. The last line is "N passed, N failed", and the exit code says the same. `make release` adds two arguments:
+ * the file of its progress, and the time by which the jobs are to have ended.
  */
 import { join } from "node:path";
 import { build } from "../../src/runtime/version.js";
@@ -11,6 +11,7 @@ import { newSeed, seedOr } from "../soak.js";
 import { shareBuilds } from "./builds.js";
 import { type Result, root, runJob, tally } from "./job.js";
 import { packagedNodeEnvironment } from "./packaged-node.js";
+import { partLines, partNamed, partsOf, UnknownPart } from "./parts.js";
 import {
   areasOf,
   type Job,
@@ -31,7 +32,7 @@ import { inOrder, runQueue, type Slot } from "./queue.js";
 import { commandOf, search, searchJobs, withSeed } from "./search.js";
 import { type Durations, keyOf, readDurations, type Timed, timeLines, writeDurations } from "./times.js";
 
-/** The first orders the queue. A run writes only the second, so the order depends on the commit alone. */
+/** The first orders the queue and divides the parts. A run writes only the second, so both depend on the commit alone. */
 const COMMITTED_DURATIONS = join(root, "test", "runner", "durations.json");
 const MEASURED_DURATIONS = join(root, "dist", "durations.json");
 
@@ -49,12 +50,23 @@ const results: Result[] = [];
 const summary: string[] = [];
 const runs: { readonly job: Job; readonly began: number; readonly ended: number }[] = [];
 let interrupted = false;
+/** What the chosen part leaves out. */
+let otherParts: string[] = [];
 
 const secondsSince = (ms: number) => `${((performance.now() - ms) / 1000).toFixed(1)} s`;
 
 function reject(why: string): never {
   console.error(why);
   process.exit(2);
+}
+
+/** The jobs of the slow tier that PART names. ONLY finds its jobs in any part. */
+function inPart(slow: Job[]): Job[] {
+  const part = partNamed(process.env["PART"] ?? "", root);
+  if (part === null || only !== "") return slow;
+  const parts = partsOf(slow, readDurations(COMMITTED_DURATIONS), part.count);
+  otherParts = partLines(parts, part);
+  return parts[part.number - 1] ?? [];
 }
 
 async function chosenJobs(): Promise<Job[]> {
@@ -67,13 +79,14 @@ async function chosenJobs(): Promise<Job[]> {
       const { WORLDS } = await import("../simulation/worlds.js");
       return select(searchJobs(all, seededFiles(root, files), WORLDS), only);
     }
-    if (tier !== "soak") return select(jobsOf(tier, all, []), only);
+    if (tier === "fast") return select(jobsOf(tier, all, []), only);
+    if (tier === "slow") return select(inPart(jobsOf(tier, all, [])), only);
     return select(jobsOf(tier, all, soakingFiles(root, files)), only).flatMap((job) => {
       const last = progress?.attempts()[stepOf(job)];
       return last?.passed ? [] : [withSeed(job, Number(last?.input ?? seedOr(newSeed())))];
     });
   } catch (error) {
-    if (error instanceof UnknownArea) reject(error.message);
+    if (error instanceof UnknownArea || error instanceof UnknownPart) reject(error.message);
     throw error;
   }
 }
@@ -121,10 +134,11 @@ function printTimes(): void {
   for (const line of timeLines(tier, stages, times)) console.log(line);
 }
 
-/** Replaces the durations of this tier, and keeps those of the others. */
+/** Replaces the durations of the jobs that have run, and keeps those of the other jobs that still exist. */
 function recordDurations(): void {
   const known = { ...readDurations(COMMITTED_DURATIONS), ...readDurations(MEASURED_DURATIONS) };
-  const others = Object.entries(known).filter(([key]) => !key.startsWith(tier));
+  const keys = new Set(all.map(keyOf));
+  const others = Object.entries(known).filter(([key]) => keys.has(key));
   const own = runs.map(({ job, began, ended }) => [keyOf(job), Math.ceil((ended - began) / 1000)] as const);
   writeDurations(MEASURED_DURATIONS, Object.fromEntries([...others, ...own]));
 }
@@ -143,7 +157,7 @@ function printLeftOut(chosen: readonly Job[]): void {
   for (const [each, target] of Object.entries(TARGETS)) {
     const left = all.filter((job) => job.tier === each && isLeftOut(job));
     const count = left.flatMap((job) => job.files).filter((file) => !ran.has(file)).length;
-    if (left.length === 0) continue;
+    if (left.length === 0 || (each === tier && otherParts.length > 0)) continue;
     const what = each === "soak" ? "repetitions and long runs" : `${count} ${each} test files`;
     const areas = each === "soak" ? "" : ` [ONLY=${areasOf(left).join(",")}]`;
     console.log(`Left out: ${what}. Run them: ${target}${areas}`);
@@ -168,7 +182,8 @@ console.log(`\nThe ${tier} tier took ${secondsSince(began)}${interrupted ? ", an
 if (minutes === null) {
   printTimes();
   printLeftOut(jobs);
-  if (only === "" && progress === null && !interrupted) recordDurations();
+  for (const line of otherParts) console.log(line);
+  if (only === "" && tier !== "soak" && !interrupted) recordDurations();
 } else
   console.log(
     `${new Set(runs.map(({ job }) => job.name)).size} of ${jobs.length} jobs got new seeds, in ${runs.length} runs.`,

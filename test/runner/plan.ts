@@ -43,7 +43,12 @@ const NEEDS_ROOT = /\.root\.(slow|soak)$|^(shared-storage|kernel|lab|chaos|proto
 
 /** These compare with etcd's test files, or with the git history, and may skip where there are none. */
 const REFERENCES = ["oracle/oracle", "mutants/lessons-table"];
-const MIXED_PROGRAMS = ["integration/mixed-programs", "integration/rolling-upgrade"];
+const MIXED_PROGRAMS = [
+  "integration/mixed-programs",
+  "integration/older-releases.soak",
+  "integration/rolling-upgrade",
+  "routing/group.slow",
+];
 export const MAY_SKIP = [...REFERENCES, ...MIXED_PROGRAMS];
 
 /** These try other owners and groups where the caller may. */
@@ -208,7 +213,7 @@ function programs(): Job[] {
         ...mutants,
         name: `${mutants.name}-${part + 1}`,
         tier: "soak",
-        env: { MUTANT: "", PART: `${part}/${MUTANT_PARTS}` },
+        env: { MUTANT: "", MUTANT_PART: `${part}/${MUTANT_PARTS}` },
       }),
     ),
   ];

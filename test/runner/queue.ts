@@ -62,3 +62,13 @@ export async function runQueue(jobs: readonly Job[], run: Run): Promise<void> {
   }
   await Promise.all([simulations, ...endings()]);
 }
+
+/** How long `runQueue` takes for the jobs, by a model of its stages. */
+export function queueSeconds(jobs: readonly Job[], secondsOf: (job: Job) => number): number {
+  const times = (stage: Stage) => jobs.filter((job) => job.stage === stage).map(secondsOf);
+  const sum = (stage: Stage) => times(stage).reduce((total, each) => total + each, 0);
+  const inTwoLanes = (stage: Stage) => Math.max(sum(stage) / 2, ...times(stage));
+  const others = sum("serial") + inTwoLanes("costly") + inTwoLanes("parallel") + inTwoLanes("tolerant");
+  // Simulations have one lane beside the other jobs, and all three after them.
+  return Math.max(others + Math.max(0, sum("virtual") - others) / 3, ...times("virtual")) + sum("alone");
+}

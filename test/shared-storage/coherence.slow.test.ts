@@ -331,8 +331,7 @@ describe("CephFS with ceph-fuse's default options", function () {
   });
 });
 
-// In CI, dead-host has GlusterFS with these options.
-describeInSoak("GlusterFS with the options of the manual", function () {
+describe("GlusterFS with the options of the manual", function () {
   this.timeout(2 * WITHIN_MS);
   onAnyStorage(useLab({ storage: "gluster" }));
 });

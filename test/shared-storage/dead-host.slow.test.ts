@@ -101,7 +101,7 @@ for (const storage of ["ceph", "gluster"] as const)
       const pauses: Pause[] = [];
       for (let run = 0; needsMore(pauses); run++) {
         const meanwhile = storage === "ceph" && run === 0 ? () => untilDefaultExpiry(site()) : undefined;
-        // The first victim leads on GlusterFS. So CI has a dead leader and a dead follower.
+        // The first victim leads on GlusterFS. On CephFS, CI has a dead leader in same-hosts.
         const victimLeads = run % 2 === (storage === "gluster" ? 0 : 1);
         pauses.push(await hostDies(site(), await sceneOf(site(), victimLeads), meanwhile));
       }

@@ -9,10 +9,9 @@ import { commandsOf } from "../lab/manual.js";
 import { WITHIN_MS } from "../lab/processes.js";
 import { releaseDeb } from "../package/deb.js";
 import { until } from "../until.js";
+import { RELEASE_0_5_0 } from "../upgrade/release-program.js";
 import { everything, useSystemdSite } from "./systemd-site.js";
 
-/** 0.5.0, the last release that accepts `nfs.delegations: all`. */
-const RELEASE = "07da521e";
 const PAGE = "reference/deploying/deploy";
 const INIT = step("Coordinators alone").split("\n")[0] ?? "false";
 
@@ -21,8 +20,8 @@ describe("holdfast deploy under systemd, on a cluster of 0.5.0", function () {
   const site = useSystemdSite(3, ["nftables", "bindfs"], { nft: "nftables", bindfs: "bindfs" });
   const deploy = () => everything(site.lab.operator, "holdfast deploy --yes");
 
-  it("names a setting that is dropped before a node stops, as does upgrade", async () => {
-    await site.installPackage(await releaseDeb(site.lab.network.directory, RELEASE));
+  it("names both ways before a node stops, as does upgrade", async () => {
+    await site.installPackage(await releaseDeb(site.lab.network.directory, RELEASE_0_5_0));
     await must(site.lab.operator, INIT);
     // Only a host with storage serves NFS. Without a share, nothing is stored there.
     for (const host of site.lab.hosts)
@@ -35,18 +34,22 @@ describe("holdfast deploy under systemd, on a cluster of 0.5.0", function () {
     await site.installPackage();
     await assert.rejects(deploy(), /ended with 2: .*nfs\.delegations is "all"/);
     site.editPlan({ "settings.nfs.delegations": "read" });
-    await site.stops("holdfast deploy --yes", /n1 would not start with .*: nfs\.delegations is "all"/);
-    await site.stops("holdfast upgrade --run false", /n1, n2, n3 has nfs\.delegations: all/);
+    for (const command of ["deploy --yes", "deploy --yes --force --host n2", "upgrade --run false"])
+      await site.stops(`holdfast ${command}`, /n1 runs 0\.5\.0.* to 0\.6\.0 first, or stop all nodes/);
     assert.deepEqual(await site.fingerprint(), before);
   });
 
-  it("upgrades once that is corrected, and shortens the lease in the same run without a failover", async () => {
-    for (const host of site.lab.hosts)
-      await must(host, "sed -i 's/delegations: all/delegations: read/' /etc/holdfast/node.yaml");
+  it("upgrades once all nodes are stopped, with other settings in the same run", async () => {
+    const uid = () => must(site.lab.operator, `holdfast status -o json | grep -m1 clusterUid`);
+    const before = await uid();
+    const [stop, start = "false"] = commandsOf("operating/upgrades", "Stop all nodes");
+    for (const host of site.lab.hosts) await must(host, stop);
     site.editPlan({ "settings.options": {} });
-    await everything(site.lab.operator, "holdfast deploy --yes --overwrite");
+    await everything(site.lab.operator, `${start} --yes`);
     for (const host of site.lab.hosts) assert.equal((await must(host, "holdfast --version")).trim(), build);
-    assert.equal(await site.lapses(), "");
+    await site.healthyStatus();
+    assert.equal(await uid(), before);
+    await must(site.lab.operator, "holdfast lock probe -- true");
   });
 });
 

@@ -11,7 +11,6 @@ import { commandsOf } from "../lab/manual.js";
 import { useDeployment } from "../lab/mocha.js";
 import { WITHIN_MS } from "../lab/processes.js";
 import { makeEmpty, SSH_PROGRAMS, startSshd } from "../lab/sshd.js";
-import { describeInSoak } from "../soak.js";
 import { until } from "../until.js";
 
 /** All hosts, the storage and a guest share this machine's cores. A lease of a second would get live hosts fenced. */
@@ -20,15 +19,7 @@ const SLOW_MACHINE = { leaseMs: 6_000, tickMs: 50, readyTimeoutMs: 5_000, loopDe
 const FINGERPRINT =
   "find /etc /run/systemd /root /srv -xdev -type f -printf '%p %i %C@\\n' | sort; ls --ignore=holdfast-deploy.lock /run /var/cache";
 
-describe("the guide to setting up", () => {
-  it("takes at most eight commands from a checkout to a mounted share", () => {
-    const commands = [1, 2, 3, 4, 5].flatMap((i) => step(`${i}.`).split(/(?<!\\)\n/));
-    assert.ok(commands.length <= 8, commands.join("\n"));
-  });
-});
-
-// In CI, coordinators-alone has deploy under real systemd, and adds CephFS with it.
-describeInSoak("holdfast deploy over a real sshd, from empty hosts on CephFS", function () {
+describe("holdfast deploy over a real sshd, from empty hosts on CephFS", function () {
   this.timeout(8 * WITHIN_MS);
   const site = useDeployment(
     { storage: "ceph", isEmpty: true },
@@ -70,6 +61,11 @@ describeInSoak("holdfast deploy over a real sshd, from empty hosts on CephFS", f
     const stored = await writer.whilePaused(() => must(hosts[0] as Host, read));
     assert.equal(stored.slice(0, acknowledged.length), acknowledged);
   }
+
+  it("takes at most eight commands from a checkout to a mounted share", () => {
+    const commands = [1, 2, 3, 4, 5].flatMap((i) => step(`${i}.`).split(/(?<!\\)\n/));
+    assert.ok(commands.length <= 8, commands.join("\n"));
+  });
 
   it("changes nothing in a dry run, without consent, or if a host's key is unknown", async () => {
     await must(operator, `${step("1.").replace("make deb", "")}\n${step("2.")}`);

@@ -50,7 +50,7 @@ for (const storage of ["ceph", "gluster"] as const)
         );
       });
 
-      // CI has a dead host in dead-host, under writers of three protocols.
+      // CI has a dead host under this load in same-hosts.
       itInSoak("while a host dies, and wakes up again", async () => {
         const node = lab().node("n2");
         await through(

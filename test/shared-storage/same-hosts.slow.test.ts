@@ -2,17 +2,15 @@ import assert from "node:assert/strict";
 import type { Host } from "../lab/host.js";
 import { useDeployment } from "../lab/mocha.js";
 import { WITHIN_MS } from "../lab/processes.js";
-import { describeInSoak } from "../soak.js";
 import { moveMdsTo, moveMonitorSession } from "./same-hosts/placement.js";
 import { DEATH, JobSite, PROGRAMS } from "./same-hosts/site.js";
 
-/** Ceph by itself replaces this MDS after more than 60 s. same-hosts.soak holds the targets, with the default lease. */
+/** Ceph by itself replaces this MDS after more than 60 s. The soak tier holds the targets, with the default lease. */
 const PAUSE_MS_MAX = 40_000;
 /** Nine daemons of Ceph and a guest share this machine's cores with the nodes. */
 const SLOW_MACHINE = { leaseMs: 3_000, tickMs: 50, readyTimeoutMs: 5_000, loopDelayDegradedMs: 5_000 };
 
-// In CI, dead-host has a dead host, with Ceph on a host of its own.
-describeInSoak("the main job with Ceph on the nodes' own hosts, set up by the manual", function () {
+describe("the main job with Ceph on the nodes' own hosts, set up by the manual", function () {
   this.timeout(4 * WITHIN_MS);
   const site = useDeployment({ storage: "ceph", isColocated: true }, PROGRAMS);
 

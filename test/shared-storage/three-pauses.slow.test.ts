@@ -3,14 +3,12 @@ import { must } from "../lab/bare-hosts.js";
 import type { Host } from "../lab/host.js";
 import { useDeployment } from "../lab/mocha.js";
 import { WITHIN_MS } from "../lab/processes.js";
-import { describeInSoak } from "../soak.js";
 import { pause, shutDown } from "./bad-month/events.js";
 import { Month, PROGRAMS } from "./bad-month/month.js";
 
 const PAUSE_MS = 3_000;
 
-// In CI, dead-host has a frozen host that is fenced, and that serves again by itself.
-describeInSoak("a backup that pauses each of three virtual machines on CephFS", function () {
+describe("a backup that pauses each of three virtual machines on CephFS", function () {
   this.timeout(4 * WITHIN_MS);
   const site = useDeployment({ storage: "ceph", hasClientNetwork: true }, PROGRAMS);
   let month: Month;

@@ -5,7 +5,7 @@ import https from "node:https";
 import { dirname } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "../../src/client/index.js";
-import type { ClientTls } from "../../src/client/options.js";
+import type { ClientTls } from "../../src/client/connection/options.js";
 import {
   type Command,
   SMB2_CLOSE,

@@ -15,7 +15,7 @@ describe("the calls that the lean world has to make", () => {
   it("cover each RPC for clients", () => {
     const unary = Object.keys(services.FileService).filter((rpc) => !isCallOfStream(rpc));
     assert.deepEqual(unary, ["Session", "OpenSession", "ResumeSession", "Call"], "these carry other calls");
-    // named-lock-caller.ts makes the first three. The last changes nothing.
-    assert.deepEqual(Object.keys(services.Locks), ["Acquire", "Renew", "Release", "Observe"]);
+    // named-lock-caller.ts makes the first three. `Observe` changes nothing, and `Stream` carries the first three.
+    assert.deepEqual(Object.keys(services.Locks), ["Acquire", "Renew", "Release", "Observe", "Stream"]);
   });
 });

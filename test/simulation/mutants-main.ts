@@ -1,6 +1,6 @@
 /**
  * `make mutants`: plants one known bug after the other and runs seeds until the simulator notices. Environment:
- * MUTANT=name tries one, or several with commas between; PART=k/n tries every n-th starting with the k-th, for a CI that rotates; SECONDS_EACH bounds the
+ * MUTANT=name tries one, or several with commas between; MUTANT_PART=k/n tries every n-th starting with the k-th; SECONDS_EACH bounds the
  * processor time for one (default 600); JSON=file leaves the table. Exits 1 when one survives.
  */
 import { writeFileSync } from "node:fs";
@@ -9,7 +9,7 @@ import { tryInProcess } from "./mutant-process.js";
 import type { Killed } from "./mutants.js";
 
 function part(): { readonly k: number; readonly n: number } {
-  const [k, n] = (process.env.PART ?? "0/1").split("/").map(Number);
+  const [k, n] = (process.env.MUTANT_PART ?? "0/1").split("/").map(Number);
   return { k: k ?? 0, n: n ?? 1 };
 }
 

@@ -7,12 +7,11 @@ import {
   type Session,
 } from "../../src/client/index.js";
 import type { HolderCall } from "../../src/protocols/grpc/lock-holders.js";
-import { NEWEST_LEVEL } from "../../src/state/index.js";
 import { SimClock, SimProcess, Simulation } from "../../src/testing/sim/index.js";
-import { isUnavailable } from "../../src/wire/grpc-errors.js";
 import { seedOr } from "../soak.js";
 import type { LeanNode } from "./lean/node.js";
 import { LeanWorld } from "./lean/world.js";
+import { isUnavailable } from "./unavailable.js";
 
 export const PEER = { principal: "tester", address: "test" };
 
@@ -34,10 +33,9 @@ export class Stage {
   readonly world = new LeanWorld(new Simulation(seedOr(1)));
   private nextPlace = 100;
 
-  static play(script: (stage: Stage) => Promise<void>, clusterVersion = NEWEST_LEVEL): () => Promise<void> {
+  static play(script: (stage: Stage) => Promise<void>): () => Promise<void> {
     return () => {
       const stage = new Stage();
-      for (const node of stage.world.nodes) node.newestLevel = clusterVersion;
       return stage.world.run(stage.start().then(() => script(stage)));
     };
   }
@@ -74,18 +72,6 @@ export class Stage {
       [...this.state.lockClaims()].filter(({ token, away }) => token === 0 && !away).length +
       [...this.state.pending()].length;
     return this.until(`${count} wait`, () => !!this.world.leader() && waiting() === count);
-  }
-
-  /** Restarts one node after the other with this program. */
-  async upgrade(): Promise<void> {
-    for (const node of this.world.nodes) {
-      await node.stop();
-      node.newestLevel = NEWEST_LEVEL;
-      node.start();
-      await this.until(`${node.name} serves`, () => node.serves);
-    }
-    const isRaised = ({ replica }: LeanNode) => replica?.state.cluster().level === NEWEST_LEVEL;
-    await this.until("the cluster version is raised", () => this.world.nodes.every(isRaised));
   }
 
   process(): SimProcess {

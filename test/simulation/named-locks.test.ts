@@ -248,12 +248,14 @@ describe("a named lock", () => {
   );
 
   it(
-    "ends at once for an operator, and for the next run of a program with an identity",
+    "ends at once for an operator who says now, and for the next run of a program with an identity",
     Stage.play(async (stage) => {
       const [a, other] = [await stage.program(0, { identity: "cron" }), await stage.program(1)];
       const { lost } = await a.session.lock("closed");
       const [claim] = stage.state.lockClaims();
-      await stage.world.leader()?.propose({ forceClose: { handleId: claim?.id ?? null } });
+      await stage.world
+        .leader()
+        ?.propose({ forceClose: { handleId: claim?.id ?? null, now: true, reason: "test" } });
       await stage.pass(100);
       assert.match(String(lost.reason), /taken away by an operator/);
       await a.session.lock("job");

@@ -14,6 +14,7 @@ import {
 import { directoryLeases } from "./cluster-world/directory-scene.js";
 import { contentsPut } from "./cluster-world/put-scene.js";
 import type { RunReport } from "./run-report.js";
+import { OPERATOR_SITUATIONS, runRoughOperator } from "./lean/rough-operator.js";
 import { LEAN_SITUATIONS, runLean } from "./lean/run.js";
 import { replayScenes } from "./replay-scenes.js";
 import { soloWorld } from "./solo-scenes.js";
@@ -106,9 +107,18 @@ export const leanWorld: World = {
   name: "lean",
   situations: LEAN_SITUATIONS,
   seedsForSituations: 60,
-  // The first seeds have no holders of a named lock, and one seed in thirty rejects a call for a full disk.
-  situationSeeds: [1_007, 1_008, 1_011, 1_014, 1_055, 1_092],
+  // The first seeds have no holders of a named lock and no servers on `own`, and one seed in thirty rejects a call for a full disk.
+  situationSeeds: [1_000, 1_003, 1_006, 1_007, 1_008, 1_011, 1_014, 1_040, 1_092],
   run: runLean,
+};
+
+/** The lean world's hosts, with programs that never let go and an operator who closes, removes, restores and recovers. */
+export const operatorWorld: World = {
+  name: "operators",
+  situations: OPERATOR_SITUATIONS,
+  seedsForSituations: 20,
+  situationSeeds: [],
+  run: runRoughOperator,
 };
 
 export const WORLDS: readonly World[] = [
@@ -119,6 +129,7 @@ export const WORLDS: readonly World[] = [
   fenceWorld,
   posixWorld,
   leanWorld,
+  operatorWorld,
 ];
 
 /** Those in which planted bugs are looked for. */
@@ -133,7 +144,11 @@ export const HUNTS = {
   puts: soloWorld("puts", contentsPut),
   fences: fenceWorld,
   lean: leanWorld,
+  operators: operatorWorld,
   leanAppends: { name: "lean appends", run: (seed: number) => runLean(seed, null, true) },
+  leanOwners: { name: "lean owners", run: (nth: number) => runLean(997 + 3 * nth) },
+  leanObjects: { name: "lean objects", run: (nth: number) => runLean(998 + 3 * nth) },
+  leanHolders: { name: "lean holders", run: (nth: number) => runLean(999 + 3 * nth) },
   damagedRocksdb: damaged(rocksdbWorld),
   rocksdbScenes: { ...sceneWorld, run: (seed: number) => runCluster(seed, null, true, false, "rocksdb") },
 };

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Departures } from "../../src/coordinator/departures.js";
-import { keyConditions, keyVersionProblem } from "../../src/coordinator/key-checks.js";
+import { keyConditions } from "../../src/coordinator/key-checks.js";
 import { NEWEST_LEVEL } from "../../src/state/index.js";
 import { v1 } from "../../src/wire/index.js";
 import { assertCode, World } from "./harness.js";
@@ -85,7 +85,6 @@ describe("the claim of a resume key", () => {
     const world = servers(13);
     world.register("m1", 1, ofGroup("mail"));
     const lasting = claim("s1", { intent: INTENT, ttlMs: 1 });
-    assert.equal(keyVersionProblem(world.machine, lasting)?.code, ErrorCode.UNSUPPORTED_VERSION);
     world.ok(lasting);
     world.pass(1_000);
     assert.equal(world.ok(claim("m1", { expectEpoch: 1 })).key?.owner, "m1");
@@ -156,7 +155,8 @@ describe("an operator", () => {
   it("removes no key that has an unfinished effect, or has changed since it was shown", () => {
     const world = servers();
     const remove = (version: number) =>
-      world.ok({ removeKeys: { keys: [{ key: "k", epoch: 1, version }] } }).takeover?.keys;
+      world.ok({ removeKeys: { keys: [{ key: "k", epoch: 1, version }], now: true, reason: "test" } })
+        .takeover?.keys;
     const { begunEffectId } = world.ok(claim("s1", { intent: INTENT }));
     assert.equal(remove(1), 0);
     world.ok({ storeKey: { ...by("s1"), epoch: 1 } });

@@ -188,6 +188,7 @@ describe("the epoch of a resume key", () => {
       const node = { name: "s1", incarnation: 2 + i, foreign: true };
       assertCode(world.run({ registerNode: { node } }), ErrorCode.NOT_READY);
       world.ok({ advanceTime: { wallMs } });
+      world.ok({ resumeGrants: { now: true, reason: "test" } });
       world.ok({ registerNode: { node } });
     }
     return { epoch: epochOf(world), token: world.index + world.machine.cluster().tokenOffset };
@@ -210,7 +211,9 @@ describe("the epoch of a resume key", () => {
     world.ok(claim("s1", 1));
     world.ok({ beginAnew: { ...copy, wallMs: DATE_MS } });
     assertCode(world.run(store(2, "stale")), ErrorCode.STALE_EPOCH);
-    assert.ok((world.ok(claim("s1", 3)).key?.epoch ?? 0) > 1_000 * DATE_MS);
+    world.ok({ resumeGrants: { now: true, reason: "test" } });
+    world.ok({ registerNode: { node: { name: "s1", incarnation: 2, foreign: true } } });
+    assert.ok(epochOf(world) > 1_000 * DATE_MS);
   });
 });
 

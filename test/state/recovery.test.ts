@@ -53,6 +53,7 @@ describe("a state that begins anew", () => {
     assert.equal(world.reconnect(alice, handle).error, undefined);
     assert.equal(world.machine.handle(handle.id ?? guid(""))?.locks?.length, 1);
     assert.ok((world.session(alice).epoch ?? 0) > epochs.session + 1000);
+    world.ok({ resumeGrants: { now: true, reason: "test" } });
     world.ok({ registerNode: { node: { name: "smb", incarnation: 5, foreign: true } } });
     const key = world.machine.key("k");
     assert.deepEqual([key?.owner, key?.state], ["smb", guid("state")]);

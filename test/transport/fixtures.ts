@@ -15,7 +15,7 @@ import {
 import type { ResolveHost } from "../../src/runtime/index.js";
 import type { v1 } from "../../src/wire/index.js";
 import { services } from "../../src/wire/services.js";
-import { clientSecurity } from "../../src/client/grpc-network.js";
+import { clientSecurity } from "../../src/client/connection/grpc-network.js";
 import type { CertificateFiles } from "../integration/certificates.js";
 
 /** One member of a test: its transport, its server, and everything that it was told. */

@@ -266,8 +266,8 @@ describe("peer links", () => {
 
     it("a program older than the cluster, with one line at both ends, whoever dials", async () => {
       const member = bareMember({
-        config: { raftId: 2, name: "n2", build: "1.1.0+new", newestLevel: 10 },
-        machine: { cluster: () => clusterRecord({ level: 10 }) },
+        config: { raftId: 2, name: "n2", build: "1.1.0+new", newestLevel: 15 },
+        machine: { cluster: () => clusterRecord({ level: 15 }) },
         raft: { status: () => ({ lastIndex: 9 }) as RaftStatus },
       });
       const old = await start(1);
@@ -275,7 +275,7 @@ describe("peer links", () => {
       old.transport.setPeers([present.target]);
       const warned = ({ log }: Node) => log.lines.filter(({ level }) => level === "warn");
       await until("refusals", () => present.meter.counter("peer_links_refused") >= 3);
-      const words = /member 1 supports cluster version 1, but the cluster needs version 10/;
+      const words = /member 1 is older than release 0.6.0, .* to 0.6.0 first, or stop all nodes/;
       for (const node of [old, present]) {
         assert.equal(warned(node).length, 1);
         assert.match(JSON.stringify(warned(node)), words);

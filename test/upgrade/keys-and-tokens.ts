@@ -1,9 +1,11 @@
 /** Resume keys with effects, and fencing tokens: a release leaves them in the state, and every later program goes on with them. */
 import assert from "node:assert/strict";
+import { askInTurn } from "../../src/admin/ask.js";
 import type { ResumeKeys } from "../../src/client/index.js";
-import type { KeyCommands } from "../../src/client/key-commands.js";
-import type { KeyLease } from "../../src/client/key-lease.js";
-import { KeyRequests } from "../../src/client/key-requests.js";
+import type { KeyCommands } from "../../src/client/keys/key-commands.js";
+import type { KeyLease } from "../../src/client/keys/key-lease.js";
+import { KeyRequests } from "../../src/client/keys/key-requests.js";
+import type { KeyWork } from "../../src/client/keys/key-work.js";
 import type { StateView } from "../../src/state/index.js";
 import type { v1 } from "../../src/wire/index.js";
 import { until } from "../until.js";
@@ -68,7 +70,10 @@ export async function assertResolves(state: StateView): Promise<void> {
     finish: () => Promise.resolve(),
   } as unknown as KeyCommands;
   const lease = { held: () => undefined, leftMs: () => CALL_MS } as unknown as KeyLease;
-  const requests = new KeyRequests(commands, lease, (intent) => ({ resolved: intent }));
+  const work = {
+    attempt: (key: object, effect: (context: object) => unknown) => effect(key),
+  } as unknown as KeyWork;
+  const requests = new KeyRequests(commands, lease, work, (intent) => ({ resolved: intent }));
   const call = {
     key: UNFINISHED,
     request: 1,
@@ -77,9 +82,16 @@ export async function assertResolves(state: StateView): Promise<void> {
     ttlMs: 0,
     atMs: Infinity,
     isSingle: false,
+    despiteDrain: false,
     hasIntent: false,
   };
   assert.deepEqual((await requests.run(call)).response, { resolved: INTENT });
+}
+
+/** A restored cluster grants no lock and no key until then. */
+export async function resumeGrants(nodes: readonly string[]): Promise<void> {
+  const request = { now: true, reason: "the recorded programs have ended" };
+  await askInTurn({ endpoints: nodes, timeoutMs: CALL_MS }, "ResumeGrants", request);
 }
 
 /** In a restored cluster, the server's next incarnation repeats both requests. A restore drops the intents without an outcome. */

@@ -4,9 +4,12 @@ import { homedir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-/** The oldest program beside which every later one runs during an upgrade. */
-export const OLDEST_PEER = "8172e4c2";
-export const LATEST_RELEASE = "07da521e";
+/** The oldest program beside which this one runs during an upgrade: release 0.6.0. */
+export const OLDEST_PEER = "5a0c3a25";
+/** From these two, and from all between them, an upgrade stops all nodes. */
+export const RELEASE_0_1_0 = "8172e4c2";
+export const RELEASE_0_5_0 = "07da521e";
+export const LATEST_RELEASE = "5a0c3a25";
 
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
 /** What a release needs to run, and to compute its build digest. */

@@ -9,7 +9,7 @@ import { PosixVfs } from "../../src/vfs/posix-vfs.js";
 import { protectionDoubt } from "../../src/vfs/shares/protection.js";
 import { until } from "../until.js";
 import { run, TestCluster } from "../integration/cluster.js";
-import { assertKeysGoOn, assertTokensFence } from "./keys-and-tokens.js";
+import { assertKeysGoOn, assertTokensFence, resumeGrants } from "./keys-and-tokens.js";
 import { Office, PORTABLE_TREES, shareDirectories } from "./office.js";
 import { expectedOf, type Plain, readCompressed, recordedReleases, recordingOf } from "./recorded.js";
 import { type Tree, writeTree } from "./tree.js";
@@ -61,6 +61,7 @@ for (const commit of recordedReleases())
       assert.equal(restored.code, 0, restored.stderr);
       cluster.startAll();
       await cluster.untilReady();
+      await resumeGrants(cluster.endpoints.split(","));
       // The release showed the setuid bit that it had stored.
       const corrected = "tool over NFS" in seen ? { "tool over NFS": [0o750, "7", "8"] } : {};
       assert.deepEqual(await office.seen(present, token), { ...seen, ...corrected });
@@ -83,6 +84,6 @@ for (const commit of recordedReleases())
       assertKeysGoOn(present, nodes(), tokens));
     it("keeps its fencing tokens", () => assertTokensFence(present, nodes(), tokens));
     if (version14 === undefined) return;
-    it("keeps its named locks, the outcomes of once, and its rejections", () =>
+    it("ends its named locks, and keeps the outcomes of once and its rejections", () =>
       assertVersion14GoesOn(present, nodes(), version14));
   });

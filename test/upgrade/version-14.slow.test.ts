@@ -12,7 +12,13 @@ import { restoreSnapshot } from "../../src/recovery/restore.js";
 import { loadSnapshot, openSnapshot } from "../../src/recovery/snapshot-file.js";
 import { NEWEST_LEVEL } from "../../src/state/index.js";
 import { TestCluster, until } from "../integration/cluster.js";
-import { assertKeysGoOn, assertResolves, assertTokensFence, leaveKeysAndTokens } from "./keys-and-tokens.js";
+import {
+  assertKeysGoOn,
+  assertResolves,
+  assertTokensFence,
+  leaveKeysAndTokens,
+  resumeGrants,
+} from "./keys-and-tokens.js";
 import { assertHasVersion14, assertVersion14GoesOn, leaveVersion14 } from "./version-14.js";
 
 const WITHIN_MS = 60_000;
@@ -61,6 +67,7 @@ describe("the locks, keys and rejections that the recorder leaves in this progra
     rmSync(join(cluster.node("n1").data, "db"), { recursive: true });
     await restoreSnapshot(await openSnapshot(file), loadConfig(sources), false);
     await start();
+    await resumeGrants(nodes);
     await assertKeysGoOn(library, nodes, tokens);
     await assertTokensFence(library, nodes, tokens);
     await assertVersion14GoesOn(library, nodes, left);

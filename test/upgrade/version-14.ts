@@ -170,7 +170,7 @@ export function assertHasVersion14(state: StateView, { token, session }: Version
   assert.ok(state.node(SERVER.server)?.dated, "a server has registered with a revision");
 }
 
-/** In a restored cluster, the lock keeps its holder, and each repeat gets its first outcome. */
+/** In a restored cluster, the lock has lost its holder and its waiters, and each repeat gets its first outcome. */
 export async function assertVersion14GoesOn(
   library: ClientLibrary,
   nodes: readonly string[],
@@ -179,11 +179,7 @@ export async function assertVersion14GoesOn(
   const session = await library.connect({ nodes, deadlineMs: CALL_MS });
   const server = library.connectKeys({ ...SERVER, nodes, incarnation: 2, resolve: () => assert.fail() });
   try {
-    assert.equal(await session.tryLock(LOCK), null);
-    for await (const holder of session.observe(LOCK)) {
-      assert.deepEqual(holder, { value: CANDIDATES[0], token: left.token });
-      break;
-    }
+    assert.ok(((await session.tryLock(LOCK))?.token ?? 0) > left.token);
 
     const repeat = { ...REQUEST, effect: () => "done again" };
     assert.deepEqual(await server.once(PAID, repeat), { receipt: 7 });

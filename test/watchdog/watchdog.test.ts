@@ -209,6 +209,26 @@ describe("the companion of a node", function () {
     assert.match(said.join(), /ENFILE.*ENOMEM/);
   });
 
+  it("is not missed by a node that has never had one", async () => {
+    const { word } = await cluster();
+    const link = new WatchdogLink(join(directory, "without-a-watchdog"), () => word);
+    // One of these looks comes between the failure of a connect and the close of its socket.
+    for (let turn = 0; turn < 20; turn++) {
+      for (let tick = 0; tick < 5; tick++) {
+        link.look();
+        await new Promise((next) => process.nextTick(next));
+      }
+      await new Promise((next) => setImmediate(next));
+    }
+    link.leave();
+    await new Promise((next) => setImmediate(next));
+    const laterMs = performance.now() + 60_000;
+    performance.now = () => laterMs;
+    const problem = link.problem();
+    Reflect.deleteProperty(performance, "now");
+    assert.equal(problem, "");
+  });
+
   it("does not stop a node that cannot remove the mark of its last end", async () => {
     const { word } = await cluster();
     mkdirSync(endedFile(directory));

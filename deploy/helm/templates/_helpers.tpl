@@ -1,17 +1,29 @@
-{{/* Names follow from the release's alone, because `holdfast certs kubernetes` has to know them too. */}}
+{{/* All names follow from this one, which is the argument of `holdfast certs kubernetes`. */}}
+{{- define "holdfast.name" -}}
+{{- $name := .Values.fullnameOverride | default (ternary .Release.Name (printf "%s-%s" .Release.Name .Chart.Name) .Chart.IsRoot) }}
+{{- if not (regexMatch "^[a-z]([a-z0-9-]{0,50}[a-z0-9])?$" $name) }}
+{{- fail (printf "%q cannot be the name of a release. Next: use lower-case letters, digits and dashes, at most 52, and begin with a letter" $name) }}
+{{- end }}
+{{- $name }}
+{{- end }}
+
+{{/* Empty without TLS. Only `false` turns it off, also where the schema is skipped. */}}
+{{- define "holdfast.hasTls" -}}
+{{- if ne (toJson .Values.tls.enabled) "false" }}true{{ end }}
+{{- end }}
 
 {{- define "holdfast.selector" -}}
 app.kubernetes.io/name: holdfast
-app.kubernetes.io/instance: {{ .Release.Name | quote }}
+app.kubernetes.io/instance: {{ include "holdfast.name" $ | quote }}
 app.kubernetes.io/component: coordinator
 {{- end }}
 
 {{- define "holdfast.labels" -}}
 app.kubernetes.io/name: holdfast
-app.kubernetes.io/instance: {{ .Release.Name | quote }}
+app.kubernetes.io/instance: {{ include "holdfast.name" $ | quote }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
-helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
+helm.sh/chart: {{ regexReplaceAll "[._-]+$" (printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | trunc 63) "" }}
 {{- end }}
 
 {{/* What follows the name of a Service. */}}
@@ -20,32 +32,31 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- end }}
 
 {{- define "holdfast.secret" -}}
-{{ .Values.tls.secretName | default (printf "%s-tls" .Release.Name) }}
+{{ .Values.tls.secretName | default (printf "%s-tls" (include "holdfast.name" $)) }}
 {{- end }}
 
 {{/* The configuration without the joiners, so that scaling restarts no pod. The first three pods bootstrap the cluster. */}}
 {{- define "holdfast.config" -}}
-{{- if not (regexMatch "^[a-z]([a-z0-9-]{0,50}[a-z0-9])?$" .Release.Name) }}
-{{- fail (printf "%q cannot be the name of a release. Next: use lower-case letters, digits and dashes, at most 52, and begin with a letter" .Release.Name) }}
-{{- end }}
 {{- $members := list }}
 {{- range until 3 }}
 {{- $members = append $members (set (include "holdfast.member" (list $ .) | fromYaml) "raftId" (add1 .)) }}
 {{- end }}
-{{- $config := dict "cluster" (dict "id" .Release.Name "members" $members) "data" "/var/lib/holdfast" }}
-{{- $_ := set $config "listen" (dict "grpc" "0.0.0.0:7401" "http" "0.0.0.0:7501") }}
-{{- if .Values.tls.enabled }}
-{{- $name := printf "%s-members" .Release.Name }}
+{{- $config := dict "cluster" (dict "id" (include "holdfast.name" $) "members" $members) "data" "/var/lib/holdfast" }}
+{{- $_ := set $config "listen" (dict "grpc" "[::]:7401" "http" "[::]:7501") }}
+{{- if include "holdfast.hasTls" $ }}
+{{- $name := printf "%s-members" (include "holdfast.name" $) }}
 {{- $_ := set $config "tls" (dict "ca" "/tls/ca.crt" "cert" "/tls/tls.crt" "key" "/tls/tls.key" "sharedName" $name "operators" (list $name)) }}
+{{- else if (.Values.config).tls }}
+{{- fail "config.tls is set, but tls.enabled is false. Next: remove one of the two" }}
 {{- else }}
 {{- $_ := set $config "insecure" true }}
 {{- end }}
-{{- mergeOverwrite $config (deepCopy .Values.config) | toYaml }}
+{{- mergeOverwrite $config (.Values.config | default dict | deepCopy) | toYaml }}
 {{- end }}
 
 {{/* Takes the root and a pod's ordinal. */}}
 {{- define "holdfast.member" -}}
-{{- $name := printf "%s-%d" (first .).Release.Name (last .) -}}
+{{- $name := printf "%s-%d" (include "holdfast.name" (first .)) (last .) -}}
 name: {{ $name }}
 grpc: {{ $name }}.{{ include "holdfast.domain" (first .) }}:7401
 http: {{ $name }}.{{ include "holdfast.domain" (first .) }}:7501
@@ -53,12 +64,21 @@ http: {{ $name }}.{{ include "holdfast.domain" (first .) }}:7501
 
 {{/* What every pod has. */}}
 {{- define "holdfast.pod" -}}
+{{- $security := .Values.podSecurityContext }}
+{{- if or .Values.openShift (.Capabilities.APIVersions.Has "security.openshift.io/v1") }}
+{{- range list "runAsUser" "runAsGroup" "fsGroup" }}
+{{- /* OpenShift assigns the ids, and rejects the image's. */}}
+{{- if eq (get $security . | int) 10077 }}
+{{- $security = omit $security . }}
+{{- end }}
+{{- end }}
+{{- end -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
-securityContext: {{ toJson .Values.podSecurityContext }}
-imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
-nodeSelector: {{ toJson .Values.nodeSelector }}
-tolerations: {{ toJson .Values.tolerations }}
+securityContext: {{ toJson $security }}
+imagePullSecrets: {{ .Values.imagePullSecrets | default list | toJson }}
+nodeSelector: {{ .Values.nodeSelector | default dict | toJson }}
+tolerations: {{ .Values.tolerations | default list | toJson }}
 {{- end }}
 
 {{/* What every container has. */}}
@@ -78,7 +98,7 @@ securityContext:
 {{- $endpoints = append $endpoints (include "holdfast.member" (list $ .) | fromYaml).grpc }}
 {{- end -}}
 - { name: HOLDFAST_ENDPOINTS, value: {{ join "," $endpoints | quote }} }
-{{- if .Values.tls.enabled }}
+{{- if include "holdfast.hasTls" $ }}
 - { name: HOLDFAST_TLS_CA, value: /tls/ca.crt }
 - { name: HOLDFAST_TLS_CERT, value: /tls/tls.crt }
 - { name: HOLDFAST_TLS_KEY, value: /tls/tls.key }
@@ -87,32 +107,13 @@ securityContext:
 
 {{/* Without subPath, so that a renewed certificate reaches running pods. */}}
 {{- define "holdfast.tlsMount" -}}
-{{- if .Values.tls.enabled -}}
+{{- if include "holdfast.hasTls" $ -}}
 - { name: tls, mountPath: /tls, readOnly: true }
 {{- end }}
 {{- end }}
 
 {{- define "holdfast.tlsVolume" -}}
-{{- if .Values.tls.enabled -}}
+{{- if include "holdfast.hasTls" $ -}}
 - { name: tls, secret: { secretName: {{ include "holdfast.secret" . | quote }}, defaultMode: 288 } } # 0440
 {{- end }}
-{{- end }}
-
-{{/* The spec of a pod that runs one command. Takes the root and the arguments of `holdfast`. */}}
-{{- define "holdfast.commandPod" -}}
-{{- $ := first . -}}
-{{ include "holdfast.pod" $ }}
-restartPolicy: Never
-containers:
-  - name: holdfast
-    {{- include "holdfast.container" $ | nindent 4 }}
-    args: {{ last . | toJson }}
-    env:
-      {{- include "holdfast.operatorEnv" $ | nindent 6 }}
-    resources:
-      requests: { cpu: 50m, memory: 128Mi }
-    volumeMounts:
-      {{- include "holdfast.tlsMount" $ | nindent 6 }}
-volumes:
-  {{- include "holdfast.tlsVolume" $ | nindent 2 }}
 {{- end }}

@@ -7,7 +7,7 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "holdfast.name" $ }}
   namespace: {{ $.Release.Namespace | quote }}
   labels:
     {{- include "holdfast.labels" $ | nindent 4 }}

@@ -2,7 +2,7 @@
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "holdfast.name" $ }}
   namespace: {{ $.Release.Namespace | quote }}
   labels:
     {{- include "holdfast.labels" $ | nindent 4 }}
@@ -16,7 +16,7 @@ spec:
   podMetricsEndpoints:
     - port: http
       path: /metrics
-      # The alerts of deploy/monitoring expect this job.
+      # The alerts of deploy/monitoring select this job by its beginning, and tell releases apart by the rest.
       relabelings:
-        - { action: replace, targetLabel: job, replacement: holdfast }
+        - { action: replace, targetLabel: job, replacement: holdfast/{{ .Release.Namespace }}/{{ include "holdfast.name" $ }} }
 {{- end }}

@@ -1,7 +1,7 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "holdfast.name" $ }}
   namespace: {{ $.Release.Namespace | quote }}
   labels:
     {{- include "holdfast.labels" $ | nindent 4 }}
@@ -16,7 +16,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ $.Release.Name }}-{{ . }}
+  name: {{ include "holdfast.name" $ }}-{{ . }}
   namespace: {{ $.Release.Namespace | quote }}
   labels:
     {{- include "holdfast.labels" $ | nindent 4 }}
@@ -24,7 +24,7 @@ spec:
   # No pod is ready before the members have met.
   publishNotReadyAddresses: true
   selector:
-    statefulset.kubernetes.io/pod-name: {{ $.Release.Name }}-{{ . }}
+    statefulset.kubernetes.io/pod-name: {{ include "holdfast.name" $ }}-{{ . }}
   ports:
     - { name: grpc, port: 7401, appProtocol: tcp }
     - { name: http, port: 7501 }

@@ -1,14 +1,20 @@
+{{- if and (not .Chart.IsRoot) (not .Values.fullnameOverride) }}
+{{- $claim := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" .Release.Name) }}
+{{- if eq (dig "metadata" "labels" "app.kubernetes.io/name" "" $claim) "holdfast" }}
+{{- fail (printf "this release has volumes under the name %s, and would begin a new cluster. Next: set %s.fullnameOverride=%s" .Release.Name .Chart.Name .Release.Name) }}
+{{- end }}
+{{- end -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "holdfast.name" $ }}
   namespace: {{ $.Release.Namespace | quote }}
   labels:
     {{- include "holdfast.labels" $ | nindent 4 }}
 spec:
   replicas: {{ .Values.replicas }}
-  serviceName: {{ .Release.Name }}
-  # The bootstrap needs all pods at once.
+  serviceName: {{ include "holdfast.name" $ }}
+  # The bootstrap needs all pods at once, and a pod that is down must not keep the next ones from starting.
   podManagementPolicy: Parallel
   minReadySeconds: 5
   selector:
@@ -17,7 +23,7 @@ spec:
   template:
     metadata:
       labels:
-        {{- merge (include "holdfast.selector" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
+        {{- merge (include "holdfast.selector" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
       annotations:
         kubectl.kubernetes.io/default-container: node
         checksum/config: {{ include "holdfast.config" . | sha256sum }}
@@ -26,7 +32,9 @@ spec:
         {{- end }}
     spec:
       {{- include "holdfast.pod" . | nindent 6 }}
-      affinity: {{ toJson .Values.affinity }}
+      # A rolling update deletes the last pod even while another is down. Its node then keeps serving until the rest has a quorum.
+      terminationGracePeriodSeconds: {{ add .Values.quorumWaitSeconds 30 }}
+      affinity: {{ .Values.affinity | default dict | toJson }}
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ . | quote }}
       {{- end }}
@@ -41,6 +49,18 @@ spec:
               {{- include "holdfast.selector" $ | nindent 14 }}
         {{- end }}
       initContainers:
+        {{- if .Values.restore }}
+        - name: restore
+          {{- include "holdfast.container" . | nindent 10 }}
+          command: {{ list "sh" "-c" (.Files.Get "scripts/restore.sh") | toJson }}
+          env:
+            - { name: HOLDFAST_NODE_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+          resources: {{ toJson .Values.resources }}
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/holdfast }
+            - { name: config, mountPath: /etc/holdfast, readOnly: true }
+            {{- include "holdfast.tlsMount" . | nindent 12 }}
+        {{- end }}
         # A sidecar starts before the node and stops after it, so it can report the node's end.
         - name: watchdog
           restartPolicy: Always
@@ -56,6 +76,7 @@ spec:
           args: [node, --config, /etc/holdfast/node.yaml]
           env:
             - { name: HOLDFAST_NODE_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            - { name: HOLDFAST_NODE_OPTIONS_STOPQUORUMWAITMS, value: "{{ mul .Values.quorumWaitSeconds 1000 }}" }
             {{- include "holdfast.operatorEnv" . | nindent 12 }}
           ports:
             - { name: grpc, containerPort: 7401 }
@@ -65,11 +86,13 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 150
+            terminationGracePeriodSeconds: 30
           livenessProbe:
             httpGet: { path: /livez, port: http }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+            terminationGracePeriodSeconds: 30
           readinessProbe:
             httpGet: { path: /readyz, port: http }
             periodSeconds: 2
@@ -80,8 +103,19 @@ spec:
             - { name: data, mountPath: /var/lib/holdfast }
             - { name: config, mountPath: /etc/holdfast, readOnly: true }
             {{- include "holdfast.tlsMount" . | nindent 12 }}
+        {{- if .Values.snapshots.kept }}
+        - name: snapshots
+          {{- include "holdfast.container" . | nindent 10 }}
+          command: {{ list "sh" "-c" (.Files.Get "scripts/snapshots.sh") "snapshots" (int .Values.snapshots.kept | toString) | toJson }}
+          env:
+            {{- include "holdfast.operatorEnv" . | nindent 12 }}
+          resources: {{ toJson .Values.snapshots.resources }}
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/holdfast }
+            {{- include "holdfast.tlsMount" . | nindent 12 }}
+        {{- end }}
       volumes:
-        - { name: config, configMap: { name: {{ .Release.Name }} } }
+        - { name: config, configMap: { name: {{ include "holdfast.name" $ }} } }
         {{- include "holdfast.tlsVolume" . | nindent 8 }}
   # Volumes outlive their pods. Otherwise scaling to zero would delete the cluster's state.
   volumeClaimTemplates:

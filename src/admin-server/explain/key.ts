@@ -2,9 +2,10 @@ import { PRIVATE_KEYS } from "../../access/views.js";
 import { theKey } from "../../coordinator/key-plan.js";
 import { EventKind, groupOf, isInItem, isPeerOf, type KeyHead, type NodeRecord } from "../../state/index.js";
 import { HoldfastError } from "../../wire/errors.js";
-import { count, num } from "../../wire/format.js";
+import { count, num, size } from "../../wire/format.js";
 import { v1 } from "../../wire/index.js";
 import { keyEndMs } from "../../wire/key-end.js";
+import { alarmText, KEPT } from "../../wire/key-entries.js";
 import { quoted } from "../../wire/shell.js";
 import { isOperationStep, operationStep, reply, span, step, stepOf } from "./text.js";
 import type { ExplainWorld, Step } from "./world.js";
@@ -30,7 +31,18 @@ export function explainKey(world: ExplainWorld, name: string): v1.IExplainReply 
   for (const { id, begunRevision, owner } of world.state.effectsOfKey(name))
     steps.push(step(begunRevision, 0, `effect ${id} has an intent but no outcome yet, at ${owner}`));
   const { text, next } = keyStateOf(world, key);
-  return reply(steps, `${shown}, epoch ${num(key.epoch)}, version ${num(key.version)}: ${text}`, next);
+  return reply(
+    steps,
+    `${shown}, epoch ${num(key.epoch)}, version ${num(key.version)}: ${text}${storedText(key)}`,
+    next,
+  );
+}
+
+function storedText({ entryCount, entryBytes, state, alarmMs }: v1.IResumeKeyRecord): string {
+  const entries = entryCount === 1 ? "1 entry" : `${entryCount} entries`;
+  const stored = ` It has ${size(num(entryBytes) + (state?.length ?? 0))}${entryCount ? `, in ${entries}` : ""}.`;
+  const alarm = alarmMs === KEPT ? " It is a kept task." : ` Its alarm is at ${alarmText(num(alarmMs))}.`;
+  return (entryCount || state?.length ? stored : "") + (alarmMs ? alarm : "");
 }
 
 function keyChain({ events }: ExplainWorld, name: string): Step[] {

@@ -1,6 +1,6 @@
 /** An operator's chown, chmod and mkdir. */
 import { isDeepStrictEqual } from "node:util";
-import { parsePath } from "../../client/paths.js";
+import { parsePath } from "../../client/files/paths.js";
 import type { ModeChange } from "../../modes/mode-text.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { toBigInt } from "../../wire/index.js";

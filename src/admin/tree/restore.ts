@@ -2,7 +2,7 @@
 import { createHash, randomBytes } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
 import { decodeDescriptor } from "../../acl/descriptor.js";
-import { parsePath } from "../../client/paths.js";
+import { parsePath } from "../../client/files/paths.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { withoutSnapshot } from "../../wire/file-ids.js";
 import { baseName, isInSnapshot, parentOf, SNAPSHOTS } from "../../wire/paths.js";

@@ -25,7 +25,7 @@ function isPlain(entry: Found): boolean {
   return (size ?? 0) <= limits.chunkBytesMax;
 }
 
-/** Reads those `entries` of a directory that `putSmallFile` can restore. Below cluster version 13 there are none. */
+/** Reads those `entries` of a directory that `putSmallFile` can restore. */
 export async function fetchSmallFiles(
   tree: OperatorTree,
   directory: Found,

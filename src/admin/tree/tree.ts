@@ -1,6 +1,6 @@
-import type { CallOptions } from "../../client/call.js";
-import { listEntries } from "../../client/listing.js";
-import { parsePath } from "../../client/paths.js";
+import type { CallOptions } from "../../client/connection/call.js";
+import { listEntries } from "../../client/files/listing.js";
+import { parsePath } from "../../client/files/paths.js";
 import { engineOf, type Session } from "../../client/session.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";

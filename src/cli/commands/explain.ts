@@ -8,12 +8,21 @@ import { CODES } from "../explain/codes.js";
 import { duration, localTime, printable, time } from "../../wire/format.js";
 import { isForPrograms, printResponse, printDocument, renderTable, type Column } from "../output.js";
 import { explainCondition } from "../explain/conditions.js";
+import { explainLock } from "../explain/lock.js";
+import { ENTRY_COLUMNS, entriesOf, type EntryRow } from "./key-entries.js";
 
 /** What the cluster explains; anything else is an error code. */
-const KINDS: readonly string[] = ["session", "handle", "key", "node", "leader"];
+const KINDS: readonly string[] = ["session", "handle", "key", "lock", "node", "leader"];
 
-/** `holdfast explain session|handle|key|node ID`, `explain leader`, `explain CODE`. */
-export async function explain(context: CliContext, what: string, id: string | undefined): Promise<number> {
+/** `holdfast explain session|handle|key|lock|node ID`, `explain leader`, `explain CODE`. */
+export async function explain(
+  context: CliContext,
+  what: string,
+  id: string | undefined,
+  withEntries = false,
+): Promise<number> {
+  if (withEntries && what !== "key")
+    throw usageError("only a resume key has entries", "holdfast explain key KEY --entries");
   if (!KINDS.includes(what)) {
     if (id !== undefined) throw usageError(`explain ${what} ${id}: there is no such kind`, USAGE);
     return explainCondition(context, what) ?? explainCode(context, what);
@@ -22,14 +31,22 @@ export async function explain(context: CliContext, what: string, id: string | un
     throw usageError(`explain ${what} requires an id`, `holdfast ${what}s`);
   if (what === "leader" && id !== undefined)
     throw usageError(`explain leader takes no id, but got "${id}"`, "holdfast explain leader");
+  if (what === "lock" && id !== undefined) {
+    const { lines, summary, next } = explainLock(id, await askAny(context, "GetLock", { name: id }));
+    const items = lines.map((text): StepRow => ({ revision: null, agoMs: null, time: null, text }));
+    const text = [...lines, summary, `Next: ${next}`].map((line) => printable(line)).join("\n");
+    printResponse(context, { kind: "Explanation", of: what, id, summary, next, items }, text);
+    return EXIT.ok;
+  }
   // Only the leader knows why it stood for election.
   const cluster = what === "leader" ? { ...context, endpoints: await leaderFirst(context) } : context;
   const reply = await askAny(cluster, "Explain", { kind: what, id: id ?? "", stale: context.stale });
-  print(context, what, id ?? "", reply);
+  print(context, what, id ?? "", reply, withEntries ? await entriesOf(context, id ?? "") : undefined);
   return EXIT.ok;
 }
 
-const USAGE = "holdfast explain session|handle|key|node ID, holdfast explain leader, holdfast explain CODE";
+const USAGE =
+  "holdfast explain session|handle|key|lock|node ID, holdfast explain leader, holdfast explain CODE";
 
 interface StepRow {
   readonly revision: number | null;
@@ -50,7 +67,13 @@ const COLUMNS: readonly Column<StepRow>[] = [
   { title: "WHAT", text: true, show: (row) => row.text },
 ];
 
-function print(context: CliContext, what: string, id: string, reply: Decoded<v1.IExplainReply>): void {
+function print(
+  context: CliContext,
+  what: string,
+  id: string,
+  reply: Decoded<v1.IExplainReply>,
+  entries?: readonly EntryRow[],
+): void {
   const steps = reply.steps.map(
     (step): StepRow => ({
       revision: step.revision === 0 ? null : step.revision,
@@ -62,10 +85,19 @@ function print(context: CliContext, what: string, id: string, reply: Decoded<v1.
   const summary = reply.summary;
   const next = reply.next;
   if (isForPrograms(context)) {
-    printDocument(context, { kind: "Explanation", of: what, id, summary, next, items: steps });
+    printDocument(context, {
+      kind: "Explanation",
+      of: what,
+      id,
+      summary,
+      next,
+      items: steps,
+      ...(entries && { entries }),
+    });
     return;
   }
   if (steps.length > 0) context.out(`${renderTable(COLUMNS, steps, false, context.width)}\n`);
+  if (entries) context.out(`${renderTable(ENTRY_COLUMNS, entries, false, context.width)}\n`);
   context.out(`${printable(summary)}\nNext: ${printable(next)}`);
 }
 

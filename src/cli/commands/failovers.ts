@@ -1,5 +1,5 @@
 import { askAny } from "../../admin/ask.js";
-import { type FailoverRow, failoverRow, pauseText } from "../../admin/failovers.js";
+import { type FailoverRow, failoverRow, outageRow, pauseText } from "../../admin/failovers.js";
 import { usageError, type CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { count, duration, fineDuration, localTime, printable } from "../../wire/format.js";
@@ -67,20 +67,27 @@ export async function failovers(context: CliContext, id = ""): Promise<number> {
   if (id !== "" && !/^\d{1,15}$/.test(id))
     throw usageError(`${id} is not a failover id`, "holdfast failovers");
   const reply = await askAny(context, "ListFailovers", { stale: context.stale, id });
-  const rows = reply.failovers.map(failoverRow);
+  const outages = reply.outages.map(outageRow);
+  // Programs get the outages in a list of their own.
+  const rows = [...reply.failovers, ...(isForPrograms(context) ? [] : reply.outages)].map(failoverRow);
+  if (!isForPrograms(context)) rows.sort((a, b) => a.when.localeCompare(b.when));
   const [only] = rows;
   if (id !== "" && only !== undefined && !isForPrograms(context)) {
-    context.out(story(only));
+    context.out(outages[0] ? outageStory(outages[0]) : story(only));
     return EXIT.ok;
   }
   printListing(context, {
     kind: "FailoverList",
     columns: FAILOVER_COLUMNS,
     rows,
-    extra: { revision: reply.revision },
+    extra: { revision: reply.revision, outages },
     empty: "no failover yet",
   });
   return EXIT.ok;
+}
+
+function outageStory({ id, when, until, pauseMs, cause }: ReturnType<typeof outageRow>): string {
+  return `outage ${id} (${cause}), ${when}\nThe quorum was back at ${until}, after ${precise(pauseMs)}`;
 }
 
 /** One record in words, with a line for each phase. */

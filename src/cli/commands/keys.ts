@@ -1,12 +1,15 @@
 import { askInTurn, pages } from "../../admin/ask.js";
 import { type KeyRow, keyRow } from "../../admin/keys.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import { count, duration, printable } from "../../wire/format.js";
+import { count, duration, printable, size } from "../../wire/format.js";
+import { alarmText } from "../../wire/key-entries.js";
 import { limits } from "../../wire/limits.js";
 import { consent } from "../ask.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
+import { nowOf, type NowOptions } from "../now.js";
 import { type Column, figure, printListing, printResponse, renderTable } from "../output.js";
+import { dataOf, ENTRY_COLUMNS, entriesOf } from "./key-entries.js";
 import { requestedBy } from "./schedule.js";
 
 /** Options of `holdfast keys`. */
@@ -15,12 +18,16 @@ export interface KeyFilters {
   readonly group?: string;
   readonly prefix?: string;
   readonly showState?: boolean;
+  readonly entries?: boolean;
   readonly unresolved?: boolean;
 }
 
+/** As long as a transfer waits for an owner. */
+const LET_GO_MS = 15_000;
+
 type Row = KeyRow & { readonly data?: string; readonly dataBase64?: string };
 
-const COLUMNS: readonly Column<Row>[] = [
+const OWNERSHIP: readonly Column<Row>[] = [
   { title: "KEY", long: true, show: (row) => row.key },
   { title: "OWNER", show: (row) => row.owner },
   { title: "GROUP", show: (row) => row.group },
@@ -31,6 +38,11 @@ const COLUMNS: readonly Column<Row>[] = [
   { title: "ADDRESS", wide: true, show: (row) => row.address },
   { title: "REV", right: true, wide: true, show: (row) => row.changedRevision },
 ];
+const COLUMNS: readonly Column<Row>[] = [
+  ...OWNERSHIP,
+  { title: "SIZE", right: true, show: (row) => size(row.bytes) },
+  { title: "ALARM", show: (row) => alarmText(row.alarmMs ?? 0) },
+];
 const DATA: Column<Row> = {
   title: "DATA",
   text: true,
@@ -40,10 +52,21 @@ const DATA: Column<Row> = {
 /** `holdfast keys`. */
 export async function keys(context: CliContext, filters: KeyFilters): Promise<number> {
   const { rows, revision } = await select(context, filters);
+  if (filters.entries) {
+    const entries = [];
+    for (const { key, entryCount } of rows) entries.push(entryCount > 0 ? await entriesOf(context, key) : []);
+    printListing(context, {
+      kind: "EntryList",
+      columns: ENTRY_COLUMNS,
+      rows: entries.flat(),
+      empty: "no entries",
+    });
+    return EXIT.ok;
+  }
   const isFiltered = filters.node || filters.prefix || filters.group !== undefined || filters.unresolved;
   printListing(context, {
     kind: "KeyList",
-    columns: filters.showState ? [...COLUMNS, DATA] : COLUMNS,
+    columns: filters.showState ? [...OWNERSHIP, DATA] : COLUMNS,
     rows,
     extra: { revision },
     empty: isFiltered ? "no such resume keys" : "no resume keys. Next: docs/coding/resume-keys.md",
@@ -67,8 +90,9 @@ async function select(context: CliContext, filters: KeyFilters): Promise<{ rows:
 export async function removeKeys(
   context: CliContext,
   name: string | undefined,
-  options: KeyFilters & { readonly yes?: boolean },
+  options: KeyFilters & NowOptions & { readonly yes?: boolean },
 ): Promise<number> {
+  const how = nowOf(options);
   const { node, group, prefix = "" } = options;
   if (!name && !node && !prefix && group === undefined)
     throw new HoldfastError(
@@ -85,20 +109,38 @@ export async function removeKeys(
     options.yes ?? false,
   );
   let removed = 0;
+  const held = { asked: 0, unaskable: 0 };
   for (let i = 0; i < rows.length; i += limits.keysPerEntryMax) {
-    const keys = rows
-      .slice(i, i + limits.keysPerEntryMax)
-      .map(({ key, epoch, version }) => ({ key, epoch, version }));
-    const { takeover } = await askInTurn(context, "RemoveKeys", { keys, requestedBy: requestedBy() });
-    removed += takeover?.keys ?? 0;
+    const slice = await removeSlice(context, rows.slice(i, i + limits.keysPerEntryMax), how);
+    removed += slice.removed;
+    held.asked += slice.asked;
+    held.unaskable += slice.unaskable;
   }
   const kept = rows.length - removed;
-  printResponse(context, { kind: "KeyRemoval", removed, kept }, `removed ${count(removed, "resume key")}`);
-  if (kept === 0) return EXIT.ok;
-  context.say(
-    `kept ${count(kept, "key")} with a later change or an unfinished effect. Next: holdfast explain key KEY`,
+  const text = `removed ${count(removed, "resume key")}`;
+  printResponse(context, { kind: "KeyRemoval", removed, kept }, text);
+  const explain = (keys: number, why: string) => keys > 0 && context.say(`kept ${count(keys, "key")} ${why}`);
+  const next = "Next: stop that server, or add --now --reason TEXT";
+  explain(held.asked, `whose server has not let go in ${duration(LET_GO_MS)}. ${next}`);
+  explain(held.unaskable, `whose server is up, and cannot be asked to let go. ${next}`);
+  explain(
+    kept - held.asked - held.unaskable,
+    "with a later change or an unfinished effect. Next: holdfast explain key KEY",
   );
-  return EXIT.precondition;
+  return kept === 0 ? EXIT.ok : EXIT.precondition;
+}
+
+/** Asks again for the keys whose owners have yet to let go. Each call waits a moment for them. */
+async function removeSlice(context: CliContext, rows: readonly Row[], how: ReturnType<typeof nowOf>) {
+  let keys = rows.map(({ key, epoch, version }) => ({ key, epoch, version }));
+  let [removed, unaskable] = [0, 0];
+  for (const untilMs = performance.now() + LET_GO_MS; keys.length > 0 && performance.now() < untilMs; ) {
+    const { takeover } = await askInTurn(context, "RemoveKeys", { keys, ...how, requestedBy: requestedBy() });
+    removed += takeover?.keys ?? 0;
+    unaskable += takeover?.unaskable.length ?? 0;
+    keys = keys.filter(({ key }) => takeover?.asked.includes(key));
+  }
+  return { removed, unaskable, asked: keys.length };
 }
 
 /** `holdfast keys drop-intent`. */
@@ -106,14 +148,6 @@ export async function dropIntent(context: CliContext, key: string): Promise<numb
   await askInTurn(context, "DropIntents", { key, requestedBy: requestedBy() });
   printResponse(context, { kind: "IntentDrop", key }, `the intent under ${printable(key)} is dropped`);
   return EXIT.ok;
-}
-
-/** A state is opaque. It is also given as text if it is one line of it. */
-function dataOf(state: Uint8Array): { data?: string; dataBase64: string } {
-  const bytes = Buffer.from(state);
-  const data = bytes.toString();
-  const isText = Buffer.from(data).equals(bytes) && printable(data) === data;
-  return { ...(isText && { data }), dataBase64: bytes.toString("base64") };
 }
 
 /** `holdfast nodes remove`. */

@@ -1,6 +1,7 @@
 import { constants, hostname } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { ErrorCode, HoldfastError, type GrantedLock, type Session } from "../../client/index.js";
+import { hostMs } from "../../watchdog/processes.js";
 import { programWatchdog } from "../../watchdog/program-watchdog.js";
 import { openWatchedSession } from "../connect.js";
 import { parseDuration, usageError, type CliContext } from "../context.js";
@@ -8,13 +9,13 @@ import { EXIT } from "../exit-codes.js";
 import { Guard } from "../lock/guard.js";
 import { type Ending, runGuarded } from "../lock/guarded.js";
 import { inheritedDescriptors, isUnderNohup } from "../lock/inheritance.js";
-import { hostMs } from "../lock/job.js";
 import { checkWords, lockTarget } from "../lock/target.js";
 import { millisecondsOf } from "../../wire/typed-values.js";
 
 /** Options of `holdfast lock`. */
 export interface LockCommandOptions {
   readonly wait?: string;
+  readonly timeout?: string;
   readonly shared?: boolean;
   readonly life: string;
   readonly share?: string;
@@ -45,7 +46,7 @@ export async function lockAndRun(
   const lifeMs = parseDuration(options.life, "--life");
   if (lifeMs < LIFE_MS_MIN || lifeMs > LIFE_MS_MAX)
     throw usageError(`--life ${options.life} is not between 5s and 5m`, "write --life 30s");
-  const waitMs = durationOf(options.wait, "--wait") ?? Infinity;
+  const waitMs = durationOf(options.wait, "--wait") ?? durationOf(options.timeout, "--timeout") ?? Infinity;
   const holdMs = durationOf(options.minHold, "--min-hold") ?? 0;
   const wanted = { name, target: lockTarget(name, options.share), waitMs, shared: options.shared === true };
   const guard = new Guard();
@@ -53,7 +54,7 @@ export async function lockAndRun(
   let session: Session | undefined;
   const close = async () => {
     await session?.close();
-    guard.close();
+    await guard.close();
   };
   const interrupted = (signal: NodeJS.Signals) =>
     void close().finally(() => process.exit(128 + constants.signals[signal]));

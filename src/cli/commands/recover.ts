@@ -11,6 +11,7 @@ import { time } from "../../wire/format.js";
 import { inOurWords, nodeConfig } from "../node-config.js";
 import { printResponse } from "../output.js";
 import { counted } from "./snapshot.js";
+import { GRANT_WAIT } from "../grant-wait.js";
 
 /** Longest wait for a member that is believed to be lost. */
 const ASK_MS = 2_000;
@@ -32,6 +33,7 @@ export async function recover(
   try {
     const others = await mustBeLost(config, survivor);
     context.say(whatIsLeft(config, survivor, others));
+    context.say(GRANT_WAIT);
     await consent(`Continue with ${config.name} as the only member?`, options.yes ?? false);
     await survivor.begin();
     begun = true;

@@ -7,6 +7,7 @@ import { consentToHarms } from "../ask.js";
 import { parseDuration, type CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { duration } from "../../wire/format.js";
+import { nowOf, type NowOptions } from "../now.js";
 import { printResponse } from "../output.js";
 
 /** Who asks, for the record. */
@@ -66,6 +67,13 @@ export async function pauseTakeovers(context: CliContext, duration: string, reas
 export async function resumeTakeovers(context: CliContext): Promise<number> {
   await askInTurn(context, "PauseTakeovers", { requestedBy: requestedBy() });
   printResponse(context, { kind: "Resume" }, "failovers are resumed");
+  return EXIT.ok;
+}
+
+/** `holdfast resume-grants`: an operator says that no holder from before a restore or a recovery is left. */
+export async function resumeGrants(context: CliContext, options: NowOptions): Promise<number> {
+  await askInTurn(context, "ResumeGrants", { ...nowOf(options), requestedBy: requestedBy() });
+  printResponse(context, { kind: "GrantsResume" }, "locks and keys are granted again");
   return EXIT.ok;
 }
 

@@ -8,6 +8,7 @@ import { inOurWords, nodeConfig } from "../node-config.js";
 import { printResponse } from "../output.js";
 import { fetchSnapshot } from "../snapshot/fetch.js";
 import { dropOldest, targetOf } from "../snapshot/target.js";
+import { GRANT_WAIT } from "../grant-wait.js";
 
 /** `holdfast snapshot save`: the state of the cluster at one revision, in a file. */
 export async function saveSnapshot(
@@ -102,6 +103,7 @@ export async function restoreSnapshot(
         config.shares.map(({ name, path }) => `${name} (${path})`),
       ),
     );
+    context.say(GRANT_WAIT);
     await consent("Is the original cluster permanently stopped?", options.yes ?? false);
   }
   const restored = await inOurWords(() => restore.restoreSnapshot(snapshot, config, options.beside ?? false));

@@ -9,6 +9,7 @@ import {
   linesOnce,
   type ListedCondition,
 } from "../../admin/cluster-health.js";
+import { appGroupLine, appGroupsOf } from "../../admin/app-groups.js";
 import type { StatusRow } from "../../admin/status.js";
 import { heldBy, virtualIpOf } from "../../admin/virtual-ip.js";
 import { quoted } from "../../wire/shell.js";
@@ -78,7 +79,8 @@ export async function watchStatus(context: CliContext, everyMs: number): Promise
 
 /** `holdfast status`: every node, reachable or not; the exit code is the verdict on the cluster. */
 export async function status(context: CliContext): Promise<number> {
-  const { rows, quorum, conditions, verdict } = await clusterHealth(context);
+  const { rows, quorum, conditions, verdict, registered } = await clusterHealth(context);
+  const apps = appGroupsOf(registered);
   const virtualIp = virtualIpOf(rows);
   printListing(context, {
     kind: "Status",
@@ -91,8 +93,10 @@ export async function status(context: CliContext): Promise<number> {
       virtualIp,
       verdict,
       conditions,
+      ...(apps.length > 0 && { apps }),
     },
   });
+  for (const app of apps) context.say(printable(appGroupLine(app)));
   // The worst comes last, where the eye ends.
   for (const severity of SEVERITIES.toReversed())
     for (const each of linesOnce(conditions)) if (each.severity === severity) context.say(lineFor(each));

@@ -11,6 +11,7 @@ import { EXIT } from "../exit-codes.js";
 import { duration, printable } from "../../wire/format.js";
 import { isForPrograms, printResponse, printDocument, renderTable } from "../output.js";
 import { sessionId } from "../session-id.js";
+import { restartNotes } from "../../wire/run-labels.js";
 import { quoted } from "../../wire/shell.js";
 import { findOperation, itemColumns, itemRow, waitForOperation } from "./operations.js";
 import { requestedBy } from "./schedule.js";
@@ -94,8 +95,13 @@ export async function transfer(
 async function noteOf(
   context: CliContext,
   request: v1.ITransferRequest,
-  items: readonly { sessionId: number }[],
+  items: readonly { sessionId: number; from: string; keys: number }[],
 ): Promise<string[]> {
+  const owner = items.find(({ keys }) => keys > 0)?.from;
+  if (owner !== undefined) {
+    const { nodes } = await askAny(context, "ListNodes", { stale: true });
+    return nodes.filter(({ name }) => name === owner).flatMap(restartNotes);
+  }
   const ids = new Set(items.map((item) => item.sessionId).filter((id) => id >= limits.proposedSessionIdMin));
   if (ids.size === 0) return [];
   const moved: v1.ISessionRecord[] = [];

@@ -10,7 +10,7 @@ import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { quoted } from "../../wire/shell.js";
 import { requireContextCluster } from "./identity.js";
-import { rejectRemovedSetting } from "./removed-settings.js";
+import { rejectOlderNodes } from "./older-nodes.js";
 import { unfit } from "./this-host.js";
 
 /** Options of `holdfast upgrade`. */
@@ -24,7 +24,7 @@ export interface UpgradeOptions {
 
 export type NodeRow = Pick<
   StatusRow,
-  "node" | "address" | "role" | "health" | "build" | "errors" | "error" | "uptimeMs" | "conditions"
+  "node" | "address" | "role" | "health" | "build" | "level" | "errors" | "error" | "uptimeMs" | "conditions"
 >;
 
 /** What an upgrade sees and does. */
@@ -49,6 +49,7 @@ export async function upgrade(context: CliContext, options: UpgradeOptions): Pro
   await requireContextCluster(context);
   const target = options.to ?? build;
   const rows = await statusOf(context);
+  rejectOlderNodes(rows);
   const isOutage = rows.filter(({ role }) => role !== "learner").length < 3;
   if (isOutage && rows.every(({ error }) => error === null) && rows.some((row) => row.build !== target))
     await consent(
@@ -76,13 +77,11 @@ export async function statusOf(context: CliContext): Promise<StatusRow[]> {
 
 /** Brings every node to the build `target`, one at a time. Throws at the first sign of trouble, before another host is touched. */
 export async function rollingUpgrade(upgrader: Upgrader, target: string, looksMax: number): Promise<void> {
-  let rows = await untilHealthy(
-    upgrader,
-    FIRST_LOOKS,
-    (now) => now.map(problemOf).find(Boolean) ?? "",
-    stopped,
-  );
-  rejectRemovedSetting(rows.filter((row) => row.build !== target));
+  const firstProblem = (now: readonly NodeRow[]) => {
+    rejectOlderNodes(now);
+    return now.map(problemOf).find(Boolean) ?? "";
+  };
+  let rows = await untilHealthy(upgrader, FIRST_LOOKS, firstProblem, stopped);
   for (;;) {
     const left = rows.filter((row) => row.build !== target);
     // The leader goes last, so that leadership moves once.

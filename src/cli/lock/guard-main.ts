@@ -1,65 +1,99 @@
-// The process beside `holdfast lock` that ends the job if that command is killed or stopped. After a kill it then reports the end, so
-// the lock passes on. It has a session of its own, which no signal to the command's process group reaches.
-import { createInterface } from "node:readline";
+// The process beside a command such as `holdfast lock` that ends the job if that command is killed or stopped. After a kill it then
+// reports the end, so that what the command held passes on. For `holdfast run`, it freezes the job first.
 import { setTimeout as sleep } from "node:timers/promises";
+import { hear, launched } from "../../watchdog/launch.js";
+import type { TreeId } from "../../watchdog/process-tree.js";
+import { hostMs } from "../../watchdog/processes.js";
 import type { NodeWord } from "../../watchdog/protocol.js";
 import { rehearse, reportEnd } from "../../watchdog/report.js";
-import { GRACE_MS, hostMs, Job } from "./job.js";
+import { GRACE_MS, Job, type JobCommand } from "./job.js";
 
-/** A line of its input. Times are by `hostMs`. */
-export interface GuardOrder {
-  /** Of the job's command, once that runs. */
-  readonly pid?: number;
+/** A line of its input, which replaces the last one. Times are by `hostMs`. */
+export interface GuardOrders {
+  /** While it runs. Another may follow it. */
+  readonly command?: JobCommand | undefined;
   /** The job is killed then, unless a later order comes before. The first comes before the command starts. */
   readonly killAtMs?: number;
+  /** The job is frozen then. It goes on when an order names a time that is still to come. */
+  readonly freezeAtMs?: number;
+  /** How often the command has frozen the job itself. Only the guard lets it go on. */
+  readonly freezes?: number;
+  /** From SIGTERM to SIGKILL, after the command was killed. */
+  readonly graceMs?: number;
   /** The job has ended, and its daemons may stay. */
-  readonly hasEnded?: true;
+  readonly hasEnded?: boolean;
+  /** The guard exits. */
+  readonly isDismissed?: true;
   readonly word?: NodeWord;
-  /** The lock is kept until then. */
+  /** Nothing is reported until then. */
   readonly holdUntilMs?: number;
-  /** The lock outlives `holdfast lock` by so much at most, and no report is of use after that. */
+  /** What the command holds outlives it by so much at most, and no report is of use after that. */
   readonly lifeMs?: number;
 }
 
-/** A command that is being started has its environment, by which it is found, within this time. */
+/** A command that is being started has its environment, by which it may have to be found, within this time. */
 const EXEC_MS = 100;
-const POLL_MS = 100;
 /** Most jobs that end soon never need a report. */
-const REHEARSE_AFTER_MS = 500;
+const PREPARE_AFTER_MS = 500;
+const TIMER_MS_MAX = 2 ** 31 - 1;
 
-const job = new Job(process.argv[2] ?? "");
-let orders: GuardOrder = {};
-let timer: NodeJS.Timeout | undefined;
+const { setup, channel } = launched();
+const job = new Job(setup as TreeId);
+/** A guard that replaces another, and hears nothing, does not know how much time the job has left. */
+let orders: GuardOrders = { killAtMs: 0 };
+let timers: NodeJS.Timeout[] = [];
+let preparing: NodeJS.Timeout | undefined;
+/** The orders' `freezes` when the job last went on. Null: it may be frozen, as by a guard before this one. */
+let thawedAfter: number | null = null;
 
-createInterface({ input: process.stdin })
-  .on("line", (line) => {
-    const order = JSON.parse(line) as GuardOrder;
-    orders = { ...orders, ...order };
-    if (order.pid !== undefined) {
-      void job.began(order.pid, false);
-      setTimeout(() => orders.word && void rehearse(orders.word).catch(() => {}), REHEARSE_AFTER_MS).unref();
-    }
-    clearTimeout(timer);
-    if (orders.killAtMs !== undefined && !orders.hasEnded)
-      timer = setTimeout(() => void job.end(() => 0), orders.killAtMs - hostMs());
-  })
-  .on("close", () => {
-    clearTimeout(timer);
-    void afterKill(orders).finally(() => process.exit(0));
-  });
-// A service manager sends SIGTERM to all processes, and the command may yet be killed after that.
-process.on("SIGTERM", () => {});
-// The command may be gone before it reads this.
-process.stdout.on("error", () => {}).write("ready\n");
+const closed = hear(channel, (message) => {
+  const before = orders;
+  orders = message as GuardOrders;
+  if (orders.isDismissed) process.exit(0);
+  const { command, killAtMs, freezeAtMs, freezes = 0 } = orders;
+  if (command?.pid !== before.command?.pid) job.forget();
+  if (command !== undefined && command.pid !== before.command?.pid) {
+    job.began(command);
+    preparing ??= setTimeout(prepare, PREPARE_AFTER_MS).unref();
+  }
+  timers.forEach(clearTimeout);
+  if (orders.hasEnded) return;
+  timers = killAtMs === undefined ? [] : [at(killAtMs, () => job.end(() => 0))];
+  if (freezeAtMs === undefined) return;
+  timers.push(at(freezeAtMs, freeze));
+  if (thawedAfter === freezes || hostMs() >= freezeAtMs) return;
+  thawedAfter = freezes;
+  job.thaw(() => hostMs() < (orders.freezeAtMs ?? 0)).catch(() => (thawedAfter = null));
+});
+// A write to a command that is gone would close the channel before its last orders are read.
+setImmediate(() => setImmediate(() => channel.writable && channel.write("ready\n")));
+await closed;
+timers.forEach(clearTimeout);
+await afterKill(orders).finally(() => process.exit(0));
 
-async function afterKill({ pid, killAtMs, hasEnded, word, holdUntilMs = 0, lifeMs = 0 }: GuardOrder) {
+function at(atMs: number, act: () => Promise<unknown>): NodeJS.Timeout {
+  return setTimeout(() => void act(), Math.min(atMs - hostMs(), TIMER_MS_MAX));
+}
+
+function freeze(): Promise<void> {
+  thawedAfter = null;
+  return job.freeze();
+}
+
+function prepare(): void {
+  job.follow();
+  if (orders.word) rehearse(orders.word).catch(() => {});
+}
+
+async function afterKill(last: GuardOrders): Promise<void> {
+  const { command, killAtMs, hasEnded, word, graceMs = GRACE_MS, holdUntilMs = 0, lifeMs = 0 } = last;
   const expiresAtMs = hostMs() + lifeMs;
   if (killAtMs !== undefined && !hasEnded) {
-    const atMs = Math.min(killAtMs, hostMs() + GRACE_MS);
-    if (pid === undefined) await sleep(EXEC_MS);
+    const atMs = Math.min(killAtMs, hostMs() + graceMs);
+    if (command === undefined) await sleep(EXEC_MS);
     await job.end(() => atMs);
     // What runs as another user, as under sudo, could not be signalled.
-    for (; await job.hasProcesses(); await sleep(POLL_MS)) if (hostMs() >= expiresAtMs) return;
+    if (!(await job.hasEnded(() => hostMs() >= expiresAtMs))) return;
   }
   if (!word?.coordinators.length || holdUntilMs >= expiresAtMs) return;
   if (holdUntilMs > hostMs()) await sleep(holdUntilMs - hostMs());

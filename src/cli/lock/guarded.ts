@@ -1,12 +1,13 @@
-import { type ChildProcess, spawn } from "node:child_process";
+import type { ChildProcess } from "node:child_process";
 import { constants } from "node:os";
 import type { GrantedLock } from "../../client/index.js";
+import { hostMs, type Process, thisProcess } from "../../watchdog/processes.js";
 import { ErrorCode, type HoldfastError } from "../../wire/errors.js";
 import { printable } from "../../wire/format.js";
 import { GroupWitness } from "./group-witness.js";
 import type { Guard } from "./guard.js";
-import { isUnderNohup, type Launch, withOriginalBytes } from "./inheritance.js";
-import { GRACE_MS, hasTerminal, hostMs, type Job, type Process } from "./job.js";
+import { isUnderNohup, withOriginalBytes } from "./inheritance.js";
+import { GRACE_MS, type Job } from "./job.js";
 
 /** How a command ended: with an exit code as shells say it, by the loss of its lock, or before it began. */
 export type Ending =
@@ -44,7 +45,7 @@ export async function runGuarded(
   guard: Guard,
 ): Promise<Ending> {
   const { job } = guard;
-  const onTerminal = await hasTerminal();
+  const onTerminal = thisProcess().hasTerminal;
   await guard.ready();
   let killAtMs = 0;
   let lost = "";
@@ -68,16 +69,14 @@ export async function runGuarded(
     check();
     if (lost !== "") return { lost };
     const ended = await run({
-      job,
+      guard,
       command,
       onTerminal,
       env: {
         ...process.env,
         HOLDFAST_LOCK: lock.name,
         HOLDFAST_TOKEN: String(lock.token),
-        [job.marker]: "1",
       },
-      onStarted: (pid) => guard.tell({ pid }),
       killAtMs: () => killAtMs,
       isLost: () => lost !== "",
     });
@@ -93,19 +92,19 @@ export async function runGuarded(
 }
 
 interface Run {
-  readonly job: Job;
+  readonly guard: Guard;
   readonly command: Command;
   readonly onTerminal: boolean;
   readonly env: NodeJS.ProcessEnv;
-  readonly onStarted: (pid: number) => void;
   /** By `hostMs`: when the lock allows the job no more time. */
   readonly killAtMs: () => number;
   readonly isLost: () => boolean;
 }
 
 /** Runs the command, and waits for what it leaves behind. Without a terminal the command is a session of its own. */
-async function run({ job, command, onTerminal, env, onStarted, killAtMs, isLost }: Run): Promise<Ending> {
-  const witness = onTerminal ? new GroupWitness() : null;
+async function run({ guard, command, onTerminal, env, killAtMs, isLost }: Run): Promise<Ending> {
+  const { job } = guard;
+  const witness = new GroupWitness(!onTerminal);
   const ignoresHangup = isUnderNohup();
   const words = [...(ignoresHangup && onTerminal ? ["nohup", "--"] : []), ...command.words];
   let child: ChildProcess | undefined;
@@ -114,21 +113,24 @@ async function run({ job, command, onTerminal, env, onStarted, killAtMs, isLost 
   let late: NodeJS.Signals | undefined;
   const onSignal = async (signal: NodeJS.Signals) => {
     const isRunning = child?.exitCode === null && child.signalCode === null;
-    const hasArrived = await witness?.gotItToo();
     if (signal === "SIGHUP" && ignoresHangup) return;
-    if (!STOPPING.includes(signal)) return void (hasArrived || child?.kill(signal));
-    isInterrupted = true;
-    if (!isRunning) late = signal;
-    else if (!hasArrived) await job.signal(signal);
+    const isStopping = STOPPING.includes(signal);
+    isInterrupted ||= isStopping;
+    if (isStopping && !isRunning) late = signal;
+    else if (await witness.gotItToo(signal)) return;
+    else if (isStopping) await job.signal(signal);
+    else child?.kill(signal);
   };
   const listener = (signal: NodeJS.Signals) => void onSignal(signal);
   for (const signal of PASSED_ON) process.on(signal, listener);
   try {
-    child = start(withOriginalBytes({ words, env }, command.words.length), command.descriptors, !onTerminal);
+    child = guard.start(
+      withOriginalBytes({ words, env }, command.words.length),
+      command.descriptors,
+      !onTerminal,
+    );
     const ended = endOf(child);
     if (child.pid === undefined) return await ended;
-    onStarted(child.pid);
-    await job.began(child.pid, !onTerminal);
     const ending = await ended;
     await waitForRest(job, command, () => late !== undefined || isLost());
     if (!("code" in ending)) return ending;
@@ -139,16 +141,8 @@ async function run({ job, command, onTerminal, env, onStarted, killAtMs, isLost 
     return { code: ending.code || (signalled.length > 0 ? codeOf(late) : 0), isInterrupted };
   } finally {
     for (const signal of PASSED_ON) process.off(signal, listener);
-    witness?.close();
+    witness.close();
   }
-}
-
-function start({ words, env }: Launch, descriptors: readonly number[], detached: boolean): ChildProcess {
-  const [program = "", ...args] = words;
-  const stdio = Array.from({ length: Math.max(2, ...descriptors) + 1 }, (_, fd) =>
-    fd <= 2 || descriptors.includes(fd) ? fd : "ignore",
-  );
-  return spawn(program, args, { stdio, detached, env });
 }
 
 function endOf(child: ChildProcess): Promise<Ending> {

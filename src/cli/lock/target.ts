@@ -6,6 +6,12 @@ import { usageError } from "../context.js";
 export function checkWords(name: string, command: readonly string[], argv: readonly string[]): void {
   if (argv.at(-command.length - 2) === "--" && argv.at(-command.length - 1) === name)
     throw usageError("lock: the name of the lock is missing", "write holdfast lock NAME -- COMMAND");
+  // A script with Windows line ends, or a padded variable, would run its job beside the holder.
+  if (name !== name.trim() || /\p{Cc}/u.test(name))
+    throw usageError(
+      `lock ${JSON.stringify(name)}: the name has a control character, or white space at an end`,
+      "remove that, and check the line ends of your script",
+    );
   if (command.length === 0)
     throw usageError(
       `lock ${name}: there is no command to run`,

@@ -2,6 +2,7 @@ import type { Command } from "commander";
 import type { RestoreOptions } from "../commands/snapshot.js";
 import { action, atLeastOne } from "./action.js";
 import { addCommand } from "./help.js";
+import type { NowOptions } from "../now.js";
 
 // Loaded only here: it knows the cluster's state and a node's configuration, which take a fifth of a second to load.
 const snapshots = () => import("../commands/snapshot.js");
@@ -50,6 +51,19 @@ export function addDisasters(program: Command): void {
     .action(
       action<[{ config: string; yes?: boolean }]>(async (...args) =>
         (await import("../commands/recover.js")).recover(...args),
+      ),
+    );
+  addCommand(program, "resume-grants", {
+    group: "Recover",
+    does: "Resume the grants of locks and keys after a restore or a recovery",
+    examples: ["holdfast resume-grants --now --reason 'all programs were restarted'"],
+    globals: "cluster+output",
+  })
+    .option("--now", "all former holders have stopped; if not, two may overlap. Requires --reason")
+    .option("--reason <text>", "reason, for the event log")
+    .action(
+      action<[NowOptions]>(async (...args) =>
+        (await import("../commands/schedule.js")).resumeGrants(...args),
       ),
     );
 }

@@ -62,12 +62,14 @@ export function addEvents(program: Command): void {
 export function addExplain(program: Command): void {
   addCommand(program, "explain <what> [id]", {
     group: "Inspect",
-    does: "Explain the state of a session, handle, resume key, node or the leader, or an error code",
+    does: "Explain the state of a session, handle, resume key, lock, node or the leader, or an error code",
     examples: ["holdfast explain node n3", "holdfast explain leader", "holdfast explain SHARING_VIOLATION"],
     globals: "query",
-  }).action(
-    action<[string, string | undefined]>(async (context, what, id) =>
-      (await import("../commands/explain.js")).explain(context, what, id),
-    ),
-  );
+  })
+    .option("--entries", "also show the entries of a resume key")
+    .action(
+      action<[string, string | undefined, { entries?: boolean }]>(async (context, what, id, o) =>
+        (await import("../commands/explain.js")).explain(context, what, id, o.entries),
+      ),
+    );
 }

@@ -4,6 +4,7 @@ import type { KeyFilters } from "../commands/keys.js";
 import type { CliContext } from "../context.js";
 import { action, atLeastOne } from "./action.js";
 import { addCommand } from "./help.js";
+import type { NowOptions } from "../now.js";
 
 type Run = (context: CliContext, filters: ListFilters) => Promise<number>;
 
@@ -56,7 +57,8 @@ export function addLists(program: Command): void {
   )
     .option("--group <group>", "only of the file servers in this group")
     .option("--prefix <text>", "only keys that begin with this")
-    .option("--show-state", "also show what is stored under each key")
+    .option("--show-state", "show each key's state")
+    .option("--entries", "list the entries of the keys instead")
     .option("--unresolved", "only keys with an intent that their server cannot resolve");
   addCommand(keys, "remove [key]", {
     does: "Show a resume key, or those that the options select, and delete them",
@@ -66,6 +68,8 @@ export function addLists(program: Command): void {
     .option("--node <name>", "the keys of this server")
     .option("--group <group>", "the keys of this group")
     .option("--prefix <text>", "the keys that begin with this")
+    .option("--now", "do not wait for a living owner to let go: two may overlap; requires --reason")
+    .option("--reason <text>", "reason, for the event log")
     .option("--yes", "do not ask for confirmation")
     .action(
       action<[string | undefined, KeyFilters]>(async (context, key, o) =>
@@ -94,14 +98,15 @@ export function addLists(program: Command): void {
     .option("--path <path>", "only at or below [SHARE:/]PATH")
     .option("--all", "include closed handles that are kept for retries");
   addCommand(handles, "close <handle>", {
-    does: "Close a handle or end a named lock by force, given its id or a prefix of it",
+    does: "Close a handle, or revoke the holder of a named lock, given its id or a prefix of it",
     examples: ["holdfast handles close 3fa85f64 --reason 'left open overnight'"],
     globals: "cluster+output",
   })
+    .option("--now", "do not wait for a lock's holder to let go: two may overlap; requires --reason")
     .option("--reason <text>", "reason, for the event log and the client", "")
     .action(
-      action<[string, { reason: string }]>(async (context, handle, o) =>
-        (await import("../commands/close-handle.js")).closeHandle(context, handle, o.reason),
+      action<[string, NowOptions]>(async (context, handle, o) =>
+        (await import("../commands/close-handle.js")).closeHandle(context, handle, o),
       ),
     );
   list(

@@ -23,14 +23,17 @@ export function addLock(program: Command): void {
     notes: HELP,
   })
     .usage("[options] <name> -- <command> [arguments...]")
-    .option("--wait <duration>", "how long to wait for the lock, 0 does not wait (default: no limit)")
+    .option(
+      "--wait <duration>",
+      "how long to wait for the lock, 0 does not wait (default: --timeout if given, or no limit)",
+    )
     .option("--min-hold <duration>", "keep the lock for at least so long, also if the command ends sooner")
     .option("--shared", "take a shared lock")
     .option("--life <duration>", "how long the lock survives without a keepalive", "30s")
     .option("--share <name>", "take this share's lock of that name, which is another than the cluster's")
     .action(
       action<[string, string[], LockCommandOptions]>(async (context, name, command, o) =>
-        (await import("../commands/lock.js")).lockAndRun(context, name, command, o),
+        (await import("../commands/lock.js")).lockAndRun(context, name, command, { ...program.opts(), ...o }),
       ),
     );
 }

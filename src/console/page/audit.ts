@@ -1,6 +1,6 @@
 import type { AuditLine, AuditView } from "../picture.js";
 import { account, button, el, pathText, table } from "./dom.js";
-import { ask } from "./question.js";
+import { ask } from "./requests.js";
 import { clock, date, visible } from "./words.js";
 
 /** Each search reads files and is audited, so it waits for the end of the typing. */

@@ -176,6 +176,7 @@ function moveRow(move: MoveView): Element {
       {},
       el("b", {}, `${visible(move.what)}.`),
       ` ${visible(move.where)}`,
+      move.untilMs !== undefined && ` It was back at ${clock(move.untilMs)}.`,
       el("span", { class: "under" }, visible(move.cause)),
     ),
     bar,

@@ -122,7 +122,7 @@ export function heldInPlace<Item extends object>(
   present: readonly Item[],
   keyOf: (item: Item) => string,
 ): readonly Held<Item>[] {
-  if (parent.querySelector(".actions:hover") === null) return present;
+  if (parent.querySelector(".actions:hover, button:hover") === null) return present;
   const unplaced = new Map(present.map((item) => [keyOf(item), item]));
   const placed = shown.map((item): Held<Item> => {
     const now = unplaced.get(keyOf(item));

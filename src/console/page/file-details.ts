@@ -1,6 +1,7 @@
 import type { AceView, AclView, EntryView, VersionView } from "../picture.js";
 import { account, el, table } from "./dom.js";
-import { ask, tell } from "./question.js";
+import { tell } from "./question.js";
+import { ask } from "./requests.js";
 import { bytes, clock, date, visible } from "./words.js";
 
 /** Makes the link that downloads a file or opens a directory. */

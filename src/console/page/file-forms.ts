@@ -1,13 +1,14 @@
-/** The forms that use an operator's rights to all files. */
+/** The forms of the page Files. */
 import type { PermissionsView, TreeChanged } from "../picture.js";
 import { el, labelled, textInput } from "./dom.js";
-import { ask, askForm, askWalk } from "./question.js";
+import { askForm, askWalk } from "./question.js";
+import { ask } from "./requests.js";
 import { visible } from "./words.js";
 
 type Refresh = () => Promise<void>;
 
 const SKIPPED_SHOWN = 20;
-const at = (path: string) => `path=${encodeURIComponent(path)}`;
+export const at = (path: string) => `path=${encodeURIComponent(path)}`;
 const note = (text: string) => el("p", { class: "faint" }, text);
 const progressLine = () => el("p", { class: "faint", role: "status" });
 
@@ -28,7 +29,39 @@ export function permissionInputs(unlessTyped: PermissionsView): { root: Element;
   };
 }
 
-export function askOwnedDirectory(pathOf: (name: string) => string, refresh: Refresh): void {
+/** The path of a name in a directory. The names in "" are the shares. */
+export const childOf = (directory: string, name: string): string =>
+  directory === "" ? `${name}:/` : `${directory}${directory.endsWith("/") ? "" : "/"}${name}`;
+
+export function askDirectory(parent: string, refresh: Refresh): void {
+  const name = textInput({ required: true });
+  askForm(`New directory in ${parent}`, [labelled("Name", name)], "Create", async () => {
+    await ask("POST", `/folder?${at(childOf(parent, name.value))}`);
+    await refresh();
+    return undefined;
+  });
+}
+
+export function askRename(directory: string, name: string, refresh: Refresh): void {
+  const path = childOf(directory, name);
+  const input = textInput({ required: true, value: name });
+  const move = el("p", { class: "hint path", role: "status" });
+  input.addEventListener("input", () => {
+    const to = childOf(directory, input.value);
+    move.textContent = input.value.includes("/")
+      ? visible(`This moves it to another directory, as ${to}.`)
+      : "";
+  });
+  askForm(`Rename ${path}`, [labelled("New name", input), move], "Rename", async () => {
+    if (input.value === name) return undefined;
+    const to = childOf(directory, input.value);
+    await ask("POST", `/rename?${at(path)}&to=${encodeURIComponent(to)}`).finally(() => void refresh());
+    return undefined;
+  });
+  input.select();
+}
+
+export function askOwnedDirectory(parent: string, refresh: Refresh): void {
   const name = textInput({ required: true });
   const inputs = permissionInputs({ owner: "root", group: "the owner's", mode: "0700" });
   const content = [
@@ -36,8 +69,8 @@ export function askOwnedDirectory(pathOf: (name: string) => string, refresh: Ref
     inputs.root,
     note("An owner is a name such as anna or OFFICE\\anna, or a uid."),
   ];
-  askForm("New directory", content, "Create", async () => {
-    await ask("POST", `/owned-directory?${at(pathOf(name.value))}`, inputs.value());
+  askForm(`New directory in ${parent}`, content, "Create", async () => {
+    await ask("POST", `/owned-directory?${at(childOf(parent, name.value))}`, inputs.value());
     await refresh();
     return undefined;
   });

@@ -1,12 +1,22 @@
-import type { DirectoryListing, EntryView, PermissionsView } from "../picture.js";
+import type { DirectoryListing, EntryView, PermissionsView, ShareDefinition } from "../picture.js";
 import { button, el, keep, table } from "./dom.js";
 import { showDetails } from "./file-details.js";
-import { askOwnedDirectory, askPermissions, askRestore } from "./file-forms.js";
-import { downloadUrl, nextWord, urlOf, watchNode } from "./live.js";
-import { ask, askText, confirmed, inTurn, tell } from "./question.js";
-import { bytes, day, pause, visible } from "./words.js";
+import {
+  askDirectory,
+  askOwnedDirectory,
+  askPermissions,
+  askRename,
+  askRestore,
+  at,
+  childOf,
+} from "./file-forms.js";
+import { downloadUrl, watchNode } from "./live.js";
+import { propose, tell } from "./question.js";
+import { ask } from "./requests.js";
+import { markStale } from "./stale.js";
+import { uploadList } from "./uploads.js";
+import { bytes, day, visible } from "./words.js";
 
-const at = (path: string) => `path=${encodeURIComponent(path)}`;
 const isInSnapshot = (path: string) => /^[^:]*:\/\.holdfast-snapshots(\/|$)/.test(path);
 const permissionsText = ({ owner, group, mode }: PermissionsView) => visible(`${owner}:${group} ${mode}`);
 
@@ -35,7 +45,7 @@ export function filesPage(): {
 } {
   const crumbs = el("h1", { class: "crumbs" });
   const picker = el("input", { type: "file", multiple: true, hidden: true, "aria-hidden": "true" });
-  const restore = button("Restore…", () => askRestore(child, refresh), "plain");
+  const restore = button("Restore…", () => askRestore(childOf.bind(null, here), refresh), "plain");
   const tools = el(
     "div",
     { class: "tools" },
@@ -48,13 +58,13 @@ export function filesPage(): {
   const note = el("p", { class: "lead", role: "status" });
   const heading = el("h2", {});
   const ofDirectory = el("p", { class: "faint", hidden: true });
-  const uploads = el("div", { class: "card", hidden: true });
+  const uploads = uploadList(() => void refresh());
   const root = el(
     "div",
     {},
     el("div", { class: "top" }, crumbs, tools),
     ofDirectory,
-    uploads,
+    uploads.root,
     heading,
     table(["Name", "Size", "Modified", ""], 2, rows),
     note,
@@ -63,23 +73,22 @@ export function filesPage(): {
   let listed: Promise<void> = Promise.resolve();
   let hasModes = false;
 
-  const child = (name: string) =>
-    here === "" ? `${name}:/` : `${here}${here.endsWith("/") ? "" : "/"}${name}`;
+  let requests = 0;
+  /** The paths of the rows. */
+  let paths = new Set<string>();
 
   const refresh = async (): Promise<void> => {
-    const path = here;
-    const response = await fetch(urlOf(`/folder?${at(path)}`)).catch(() => null);
-    if (response === null) return void nextWord().then(refresh);
-    const {
-      entries = [],
-      more,
-      permissions,
-      hasSnapshots,
-      error,
-    } = (await response.json()) as Partial<DirectoryListing> & { error?: string };
-    if (path !== here) return;
+    const [path, request, nodeWasLost] = [here, ++requests, watchNode()];
+    const listing = await ask<DirectoryListing>("GET", `/folder?${at(path)}`).catch(
+      async ({ message }: Error) => ({ entries: [], hasSnapshots: await hasSnapshots(path), error: message }),
+    );
+    if (request !== requests) return;
+    const { entries, more, permissions, error }: Partial<DirectoryListing> & Listed = listing;
+    if (error !== undefined) void nodeWasLost().then((lost) => (lost ? refresh() : undefined));
+    markStale(rows, "loading", false);
+    paths = new Set(entries.map(({ name }) => childOf(path, name)));
     hasModes = permissions !== undefined;
-    restore.hidden = !hasSnapshots;
+    restore.hidden = !listing.hasSnapshots;
     ofDirectory.hidden = !hasModes || isInSnapshot(path);
     if (permissions)
       ofDirectory.replaceChildren(
@@ -90,7 +99,13 @@ export function filesPage(): {
       (a, b) =>
         Number(b.folder) - Number(a.folder) || a.name.localeCompare(b.name, undefined, { numeric: true }),
     );
-    keep(rows, entries, ({ name }) => name, row, here);
+    keep(
+      rows,
+      entries,
+      ({ name }) => name,
+      (entry) => row(path, entry),
+      path,
+    );
     note.textContent =
       error ??
       (entries.length === 0 ? "This directory is empty." : more ? "Only the first thousand are shown." : "");
@@ -100,20 +115,20 @@ export function filesPage(): {
   const permissionsButton = (path: string, isDirectory: boolean, present: PermissionsView) =>
     button("Permissions…", () => askPermissions(path, isDirectory, present, refresh));
 
-  const row = (entry: EntryView): Element => {
-    const path = child(entry.name);
+  const row = (directory: string, entry: EntryView): Element => {
+    const path = childOf(directory, entry.name);
     const name = link(path, entry.folder, entry.name);
     const actions = el(
       "td",
       { class: "actions" },
       button("Details", () => showDetails(path, entry, link, restoreButton)),
     );
-    if (isInSnapshot(here)) actions.append(restoreButton(path));
-    else if (here !== "")
+    if (isInSnapshot(directory)) actions.append(restoreButton(path));
+    else if (directory !== "")
       actions.append(
         entry.permissions ? permissionsButton(path, entry.folder, entry.permissions) : "",
-        button("Rename", () => void rename(entry)),
-        button("Delete", () => void remove(entry)),
+        button("Rename", () => askRename(directory, entry.name, refresh)),
+        button("Delete", () => void remove(path, entry.folder)),
       );
     return el(
       "tr",
@@ -130,96 +145,40 @@ export function filesPage(): {
     );
   };
 
-  const attempt = async (title: string, run: () => Promise<unknown>) => {
-    try {
-      await run();
-    } catch (error) {
-      tell(title, (error as Error).message);
-    }
-    await refresh();
-  };
-
   const newDirectory = async () => {
+    const parent = here;
     await listed;
-    if (hasModes) return askOwnedDirectory(child, refresh);
-    const name = await askText("New directory", "Name", "", "Create");
-    if (name) await attempt("The directory was not created", () => ask("POST", `/folder?${at(child(name))}`));
+    if (parent === here) (hasModes ? askOwnedDirectory : askDirectory)(parent, refresh);
   };
-  const rename = async ({ name }: EntryView) => {
-    const to = await askText(`Rename ${name}`, "New name", name, "Rename");
-    if (!to || to === name) return;
-    const url = `/rename?${at(child(name))}&to=${encodeURIComponent(child(to))}`;
-    await attempt("The rename failed", () => ask("POST", url));
-  };
-  const remove = async ({ name, folder }: EntryView) => {
-    const effect = folder ? "Only an empty directory can be deleted." : "This cannot be undone.";
-    if (!(await confirmed(`Delete ${name}?`, effect, "Delete"))) return;
-    await attempt("The delete failed", () =>
-      ask("DELETE", `/file?${at(child(name))}&folder=${folder ? 1 : 0}`),
+  const remove = (path: string, isDirectory: boolean) =>
+    propose("delete-file", path, (hash) =>
+      ask("DELETE", `/file?${at(path)}&folder=${isDirectory ? 1 : 0}&hash=${hash}`).finally(
+        () => void refresh(),
+      ),
     );
-  };
+  const upload = (files: Iterable<File>) =>
+    uploads.add(
+      [...files].map((file) => ({ file, path: childOf(here, file.name) })),
+      ({ path }) => paths.has(path),
+    );
 
   picker.addEventListener("change", () => {
-    for (const file of picker.files ?? []) upload(file, child(file.name), false);
+    upload(picker.files ?? []);
     picker.value = "";
   });
   root.addEventListener("dragover", (event) => event.preventDefault());
   root.addEventListener("drop", (event) => {
     event.preventDefault();
-    if (here !== "")
-      for (const file of event.dataTransfer?.files ?? []) upload(file, child(file.name), false);
+    if (here !== "") upload(event.dataTransfer?.files ?? []);
   });
-
-  const upload = (file: File, path: string, replace: boolean, before = ""): void => {
-    const bar = el("progress", { max: Math.max(1, file.size), value: 0, "aria-label": file.name });
-    const said = el("span", { class: "faint" }, bytes(file.size));
-    const story = el("span", { class: "under story" }, before);
-    const line = el("div", { class: "upload" }, el("b", {}, visible(file.name)), said, bar, story);
-    uploads.append(line);
-    uploads.hidden = false;
-    const done = (whole: boolean) => {
-      // What happened on the way stays readable: the rest may have taken no time.
-      if (whole && story.textContent !== "") {
-        bar.remove();
-        said.textContent = `${bytes(file.size)}, done`;
-        line.classList.add("done");
-      } else line.remove();
-      uploads.hidden = uploads.childElementCount === 0;
-      void refresh();
-    };
-    const nodeWasLost = watchNode();
-    const request = new XMLHttpRequest();
-    request.open("PUT", urlOf(`/file?${at(path)}&replace=${replace ? 1 : 0}&changed=${file.lastModified}`));
-    request.setRequestHeader("x-holdfast-console", "1");
-    request.upload.addEventListener("progress", ({ loaded }) => {
-      bar.value = loaded;
-      said.textContent = `${bytes(loaded)} of ${bytes(file.size)}`;
-    });
-    const ended = async () => {
-      if (request.status === 0 && (await nodeWasLost())) {
-        line.remove();
-        return upload(file, path, replace, "The node failed. The upload restarted on another node.");
-      }
-      done(request.status === 200);
-      if (request.status === 200) return;
-      const askToReplace = async () => {
-        if (await confirmed(`Replace ${file.name}?`, "A file with this name already exists.", "Replace"))
-          upload(file, path, true);
-      };
-      if (request.status === 409) return inTurn(() => void askToReplace());
-      const response = request.responseText === "" ? "the console does not respond" : request.responseText;
-      inTurn(() => tell(`${file.name} was not uploaded`, errorOf(response)));
-    };
-    request.addEventListener("loadend", () => void ended());
-    request.send(file);
-  };
 
   return {
     root,
     open(path) {
       here = path;
-      for (const line of uploads.querySelectorAll(".done")) line.remove();
-      uploads.hidden = uploads.childElementCount === 0;
+      markStale(rows, "loading", true);
+      note.textContent = "";
+      uploads.forgetDone();
       tools.hidden = path === "" || isInSnapshot(path);
       ofDirectory.hidden = true;
       restore.hidden = true;
@@ -237,17 +196,17 @@ export function filesPage(): {
       );
       listed = refresh();
     },
-    paused(node, ms) {
-      for (const story of uploads.querySelectorAll(".upload:not(.done) .story"))
-        story.textContent = `Failed over to ${node} after ${pause(ms)}.`;
-    },
+    paused: (node, ms) => uploads.paused(node, ms),
   };
 }
 
-function errorOf(response: string): string {
-  try {
-    return (JSON.parse(response) as { error?: string }).error ?? response;
-  } catch {
-    return response;
-  }
+interface Listed {
+  readonly entries: EntryView[];
+  readonly error?: string;
+}
+
+/** An operator restores on every share, also on one that she may not list. */
+async function hasSnapshots(path: string): Promise<boolean> {
+  const shares = await ask<ShareDefinition[]>("GET", "/shares").catch(() => []);
+  return shares.some(({ name, settings }) => path.startsWith(`${name}:`) && !!settings["snapshots"]);
 }

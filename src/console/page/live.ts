@@ -1,5 +1,6 @@
 import type { Picture } from "../picture.js";
 import { el } from "./dom.js";
+import { markStale } from "./stale.js";
 import { howLong } from "./words.js";
 
 /** With less than this between two words of the node all is well. */
@@ -11,6 +12,8 @@ const REST_MS = 1_000;
 const PASS_EVERY_MS = 60_000;
 /** By then the page knows whether a request failed alone, or its node is gone. */
 const CERTAIN_MS = 1_000;
+
+export const LOGIN_ENDED = "Your login has ended. Reload the page, and sign in again.";
 
 /** What a node says on its own. */
 export interface Told {
@@ -35,13 +38,19 @@ let losses = 0;
 /** What the status line says while a node responds. */
 let said = "";
 let isReturning = false;
+let isShutOut = false;
 /** Those that did not answer since the last word. */
 const silent = new Set<string>();
-/** Those that have answered since then, but with a rejection. They are up, and a new login opens them. */
+/** Those that have rejected the login since then. They are not asked again: each attempt is a line in their audit logs. */
 const rejecting = new Set<string>();
 /** The origin of the last word. */
 let spoke = "";
 let waiting: (() => void)[] = [];
+
+/** Whether every node that responds rejects this page's login. */
+export function hasLoginEnded(): boolean {
+  return isShutOut;
+}
 
 /** Where something is asked for now. */
 export function urlOf(path: string): string {
@@ -89,7 +98,7 @@ export function stayLive(told: Told): void {
     if (silentMs > (open ? SILENCE_MS : CONNECT_MS)) lose(told);
     else if (open && silentMs > SILENCE_MS / 2) say("lost", `No update for ${howLong(silentMs)}`);
   }, 1_000);
-  setInterval(() => void renewPass(), PASS_EVERY_MS);
+  setInterval(() => void (rejecting.has("") || renewPass()), PASS_EVERY_MS);
   // A browser gives a host few connections, and what is hidden needs none.
   document.addEventListener("visibilitychange", () => {
     if (document.hidden) hangUp();
@@ -104,16 +113,19 @@ function hangUp(): void {
 
 function listen(told: Told): void {
   hangUp();
+  if (rejecting.has(home)) return;
   askedMs = Date.now();
-  const opened = new EventSource(urlOf("/live"));
+  const [origin, opened] = [home, new EventSource(urlOf("/live"))];
   source = opened;
   opened.addEventListener("open", () => void renewPass());
-  opened.addEventListener("error", () => {
-    // A browser gives up after a rejection, and would try again after a network error.
-    if (opened.readyState === EventSource.CLOSED) rejecting.add(home);
-    else rejecting.delete(home);
-    lose(told);
-  });
+  const failed = async () => {
+    // A browser gives up after any rejection, and does not tell which it was.
+    const isRejection = opened.readyState === EventSource.CLOSED;
+    opened.close();
+    if (isRejection && (await rejectsLogin(opened.url))) rejecting.add(origin);
+    if (source === opened) lose(told);
+  };
+  opened.addEventListener("error", () => void failed());
   opened.addEventListener("here", heard);
   opened.addEventListener("picture", (event) => {
     latest = JSON.parse((event as MessageEvent<string>).data) as Picture;
@@ -130,13 +142,19 @@ function listen(told: Told): void {
   });
 }
 
+async function rejectsLogin(url: string): Promise<boolean> {
+  const response = await fetch(url, { signal: AbortSignal.timeout(CONNECT_MS) }).catch(() => null);
+  return response?.status === 401 || response?.status === 403;
+}
+
 function heard(): void {
+  isShutOut = false;
   heardMs = Date.now();
   live = true;
   spoke = home;
   silent.clear();
   rejecting.clear();
-  main.classList.remove("old");
+  markStale(main, "no response", false);
   const at = home === "" ? undefined : latest?.nodes.find((node) => originOf(node.console) === home);
   const state = latest?.quorum === false ? "No quorum" : "Live";
   const words = at === undefined ? state : `${state === "Live" ? state : `${state}, seen`} from ${at.name}`;
@@ -172,7 +190,7 @@ function lose(told: Told): void {
   live = false;
   losses += 1;
   silent.add(home);
-  main.classList.add("old");
+  markStale(main, "no response", true);
   const others = (latest?.nodes ?? []).filter(
     ({ console }) => console !== "" && originOf(console) !== location.origin,
   );
@@ -182,13 +200,18 @@ function lose(told: Told): void {
   const links = up
     .filter(({ console }) => !isLost(originOf(console)))
     .map(({ name, console }) => el("a", { href: `${console}${location.hash}` }, `Continue at ${name}`));
-  say("lost", "No response. ", ...links);
-  const origins = [...up, ...others].map(({ console }) => originOf(console));
-  const next = (pass === "" ? [""] : [...origins, ""]).find((origin) => !silent.has(origin));
+  const origins = pass === "" ? [""] : [...[...up, ...others].map(({ console }) => originOf(console)), ""];
+  // The page's own node has the password, so its rejection is final.
+  const open = rejecting.has("") ? [] : origins.filter((origin) => !rejecting.has(origin));
+  const next = open.find((origin) => !silent.has(origin));
+  isShutOut ||= next === undefined && rejecting.size > 0;
+  const words = !isShutOut ? "No response. " : rejecting.has("") ? LOGIN_ENDED : "Your login has ended. ";
+  say("lost", words, ...(rejecting.has("") ? [] : links));
   home = next ?? "";
   if (next !== undefined) return listen(told);
   // Without a pass, the page has tried no other node.
-  if (latest !== null && pass !== "") told.picture(rejecting.size > 0 ? latest : unanswered(latest));
+  if (latest !== null && pass !== "" && !isShutOut) told.picture(unanswered(latest));
+  if (open.length === 0) return;
   setTimeout(() => {
     silent.clear();
     if (source === null && !document.hidden) listen(told);

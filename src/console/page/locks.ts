@@ -1,6 +1,9 @@
-import type { KeyView, LocksAndKeys, LockView, PartyView, Picture, Unfinished } from "../picture.js";
+import type { KeyView, LocksAndKeys, LockView, PartyView, Picture, Silence, Unfinished } from "../picture.js";
 import { el, type Held, heldInPlace, keep, table } from "./dom.js";
-import { ask, changeButton, whenAnswered } from "./question.js";
+import { changeButton, whenAnswered } from "./question.js";
+import { ask } from "./requests.js";
+import { silenceTag } from "./servers.js";
+import { markStale } from "./stale.js";
 import { visible } from "./words.js";
 
 const ASK_AGAIN_MS = 1_500;
@@ -9,7 +12,7 @@ const TYPING_MS = 200;
 const REST = 9;
 const REST_MAX_MS = 10_000;
 
-type KeyShown = KeyView & { readonly transfer: Unfinished | undefined };
+type KeyShown = KeyView & { readonly transfer: Unfinished | undefined; readonly silence: Silence | null };
 
 const number = (value: number) => value.toLocaleString("en-US");
 
@@ -23,27 +26,30 @@ export function locksPage(): { readonly root: HTMLElement; begin(): void; show(p
   const failure = el("p", { class: "trouble", role: "status", hidden: true });
   const locks = section("Named locks", ["Lock", "Holder", "Waiters", ""], "No lock is held.", lockRow);
   const keys = section("Resume keys", ["Key", "Owner", "Value", ""], "No server has claimed a key.", keyRow);
+  const lists = el("div", {}, locks.root, keys.root);
   const root = el(
     "div",
     { class: "named" },
     el("div", { class: "top" }, el("h1", {}, "Locks and keys"), search),
     failure,
-    locks.root,
-    keys.root,
+    lists,
   );
   let forbidden = "";
   let moves: Picture["moves"] = [];
+  let servers: Picture["groups"][number]["servers"] = [];
   let dueMs = 0;
   let requests = 0;
   let typing: ReturnType<typeof setTimeout> | undefined;
   const refresh = async (isNew: boolean) => {
     const [request, word, beganMs] = [++requests, search.value, Date.now()];
     dueMs = Infinity;
+    if (isNew) markStale(lists, "loading", true);
     const found = await ask<LocksAndKeys>("GET", `/locks-and-keys?word=${encodeURIComponent(word)}`).catch(
       (error: Error) => error,
     );
     if (request !== requests) return;
     dueMs = Date.now() + Math.min(REST_MAX_MS, Math.max(ASK_AGAIN_MS, REST * (Date.now() - beganMs)));
+    markStale(lists, "loading", found instanceof Error);
     failure.hidden = !(found instanceof Error);
     if (found instanceof Error) {
       failure.textContent = visible(`The lists are out of date: ${found.message}`);
@@ -53,7 +59,8 @@ export function locksPage(): { readonly root: HTMLElement; begin(): void; show(p
     locks.show(found.locks, found.locksFound, how);
     const withTransfer = (key: KeyView): KeyShown => {
       const latest = moves.find((move) => move.key === key.name);
-      return { ...key, transfer: latest?.from.includes(key.owner) ? latest.unfinished : undefined };
+      const silence = servers.find(({ name }) => name === key.owner)?.silence ?? null;
+      return { ...key, silence, transfer: latest?.from.includes(key.owner) ? latest.unfinished : undefined };
     };
     keys.show(found.keys.map(withTransfer), found.keysFound, how);
   };
@@ -71,6 +78,7 @@ export function locksPage(): { readonly root: HTMLElement; begin(): void; show(p
       const isDue = Date.now() >= dueMs || forbidden !== picture.forbidden;
       forbidden = picture.forbidden;
       moves = picture.moves;
+      servers = picture.groups.flatMap((group) => group.servers);
       if (isDue) void refresh(false);
     },
   };
@@ -120,7 +128,7 @@ function section<Item extends { readonly name: string }>(
 }
 
 /** A phone has no room for the table's headings, so each cell has its own. */
-function cell(label: string, ...content: (Element | string | false)[]): Element {
+function cell(label: string, ...content: (Element | string | false | null)[]): Element {
   return el("td", { class: "path", "data-label": label }, el("div", {}, ...content));
 }
 
@@ -137,31 +145,53 @@ function lockRow(
   { name, holders, holderCount, waiters, waiterCount }: LockView,
   forbidden: string,
 ): Element[] {
-  const parties = (first: readonly PartyView[], all: number) => [
-    ...first.map(party),
+  const close = ({ handle }: PartyView) =>
+    el(
+      "span",
+      {},
+      changeButton("Close…", "close", handle, forbidden),
+      changeButton("Close now…", "close-now", handle, forbidden),
+    );
+  const parties = (first: readonly PartyView[], all: number, action?: typeof close) => [
+    ...first.map((each) => party(each, action?.(each))),
     all === 0 && "–",
     all > first.length && el("span", { class: "under" }, `and ${number(all - first.length)} more`),
   ];
   return [
-    cell("Holder", ...parties(holders, holderCount)),
+    cell("Holder", ...parties(holders, holderCount, close)),
     cell("Waiters", ...parties(waiters, waiterCount)),
     transferButtons("lock", name, forbidden || (waiterCount === 0 ? "No client waits for this lock." : "")),
   ];
 }
 
-function party({ who, value, token, tags }: PartyView): Element {
+function party({ who, value, token, tags, silence }: PartyView, action?: Element): Element {
   return el(
     "div",
     {},
     el("bdi", {}, visible(who)),
     token > 0 && el("span", { class: "faint" }, ` · token ${token}`),
     ...tags.map((tag) => el("span", { class: tag === "shared" ? "tag" : "tag warn" }, tag)),
+    silenceTag(silence),
+    action,
     value !== "" && el("code", { class: "under" }, visible(value)),
   );
 }
 
 function keyRow(
-  { name, owner, group, isOrphaned, epoch, value, wantedBy, effect, transfer }: KeyShown,
+  {
+    name,
+    owner,
+    group,
+    isOrphaned,
+    epoch,
+    value,
+    size,
+    alarm,
+    wantedBy,
+    effect,
+    transfer,
+    silence,
+  }: KeyShown,
   forbidden: string,
 ): Element[] {
   const under = (text: string) => el("span", { class: "under" }, visible(text));
@@ -170,6 +200,7 @@ function keyRow(
       "Owner",
       el("bdi", {}, visible(owner)),
       isOrphaned && el("span", { class: "tag bad" }, "orphaned"),
+      silenceTag(silence),
       transfer !== undefined &&
         el(
           "span",
@@ -183,6 +214,8 @@ function keyRow(
     cell(
       "Value",
       value === "" ? "–" : el("code", {}, visible(value)),
+      under(size),
+      alarm !== "" && under(`alarm: ${alarm}`),
       effect !== null &&
         el(
           "span",

@@ -6,6 +6,7 @@ import { stayLive } from "./live.js";
 import { locksPage } from "./locks.js";
 import { openPage } from "./open.js";
 import { sharesPage } from "./shares.js";
+import { markStale } from "./stale.js";
 import { usersPage } from "./users.js";
 
 const main = document.getElementById("main") as HTMLElement;
@@ -52,6 +53,7 @@ function draw(): void {
     ? ""
     : `${picture.headline} ${picture.lead} What this page shows may be out of date.`;
   if (noQuorum.textContent !== trouble) noQuorum.textContent = trouble;
+  for (const rows of main.querySelectorAll("tbody")) markStale(rows, "no quorum", !noQuorum.hidden);
   for (const link of document.querySelectorAll<HTMLElement>(".of-files")) link.hidden = !picture.hasFiles;
   if (main.firstElementChild === cluster.root) cluster.show(picture);
   if (main.firstElementChild === locks.root) locks.show(picture);

@@ -1,7 +1,8 @@
 import type { OpenFilesPage, OpenFileView, Picture } from "../picture.js";
 import { account, button, el, type Held, heldInPlace, keep, pathText, table } from "./dom.js";
-import { urlOf } from "./live.js";
 import { changeButton, whenAnswered } from "./question.js";
+import { ask } from "./requests.js";
+import { markStale } from "./stale.js";
 import { howLong, visible } from "./words.js";
 
 const ASK_AGAIN_MS = 2_000;
@@ -45,10 +46,17 @@ export function openPage(): {
   const refresh = async (isNew = true) => {
     asked = Date.now();
     const query = wanted();
-    const response = await fetch(urlOf(`/open-files?${query}`)).catch(() => null);
+    if (isNew) markStale(rows, "loading", true);
+    const page = await ask<OpenFilesPage>("GET", `/open-files?${query}`).catch((error: Error) => error);
     // The user has typed or turned the page meanwhile: that has a response of its own.
-    if (!response?.ok || query !== wanted()) return;
-    const page = (await response.json()) as OpenFilesPage;
+    if (query !== wanted()) return;
+    markStale(rows, "loading", page instanceof Error);
+    if (page instanceof Error) {
+      note.textContent = visible(`The list is out of date: ${page.message}`);
+      return;
+    }
+    const files = page.total === 1 ? "1 open file" : `${page.total.toLocaleString("en-US")} open files`;
+    title.textContent = page.whole ? files : `More than ${files}`;
     from = page.from;
     // Nothing comes in above what somebody reads: it waits for a click.
     upTo = page.upTo;
@@ -87,8 +95,6 @@ export function openPage(): {
     root,
     begin: () => void begin(),
     show(picture) {
-      const files = picture.nodes.reduce((all, node) => all + (node.files ?? 0), 0);
-      title.textContent = files === 1 ? "1 open file" : `${files.toLocaleString("en-US")} open files`;
       if (forbidden !== picture.forbidden) asked = 0;
       forbidden = picture.forbidden;
       if (Date.now() - asked >= ASK_AGAIN_MS) void refresh(false);

@@ -1,15 +1,40 @@
-import type { Change, Plan, TreeChanged, WalkLine } from "../picture.js";
-import { button, el, pathText } from "./dom.js";
-import { urlOf } from "./live.js";
+/** The one dialog of the page. Every confirmation is a form of `askForm`. */
+import type { Change, Consequences, Plan, TreeChanged, WalkLine } from "../picture.js";
+import { button, el, labelled, pathText } from "./dom.js";
+import { ask, send, Unconfirmed } from "./requests.js";
 import { visible } from "./words.js";
 
-/** Sends something that changes the cluster or its files; throws what the response says is wrong. */
-export async function ask<Answer>(method: string, url: string, body?: unknown): Promise<Answer> {
-  const response = await send(method, url, body);
-  return (await response.json().catch(() => ({ error: NO_RESPONSE }))) as Answer;
+/** A question that has come or changed by itself takes no answer for so long: a click may be on its way. */
+const ARMING_MS = 700;
+
+const dialog = () => document.getElementById("question") as HTMLDialogElement;
+
+// The second click of a double click, and a key that is held, were meant for what was there before.
+dialog().addEventListener(
+  "click",
+  (event) => {
+    if (event.detail < 2 || !(event.target as Element).closest("footer")) return;
+    event.preventDefault();
+    event.stopPropagation();
+  },
+  { capture: true },
+);
+dialog().addEventListener("keydown", (event) => {
+  if (event.repeat && event.key === "Enter" && !(event.target instanceof HTMLTextAreaElement))
+    event.preventDefault();
+});
+
+/** Disables the dialog's buttons for a moment. */
+export function arm(): void {
+  const buttons = dialog().querySelector<HTMLFieldSetElement>("footer > fieldset");
+  if (buttons === null) return;
+  buttons.disabled = true;
+  setTimeout(() => (buttons.disabled = false), ARMING_MS);
 }
 
-/** The same for the walk of a tree, whose progress goes to `status`. Closing the dialog cancels it. */
+const footer = (...buttons: Element[]) => el("footer", {}, el("fieldset", {}, ...buttons));
+
+/** Requests the walk of a tree, whose progress goes to `status`. Closing the dialog cancels it. */
 export async function askWalk(url: string, body: unknown, status: Element): Promise<TreeChanged> {
   const cancel = new AbortController();
   const abort = () => cancel.abort();
@@ -37,31 +62,6 @@ export async function askWalk(url: string, body: unknown, status: Element): Prom
   }
 }
 
-const NO_RESPONSE = "the console does not respond";
-
-async function send(
-  method: string,
-  url: string,
-  body: unknown,
-  accept = "*/*",
-  signal: AbortSignal | null = null,
-): Promise<Response> {
-  const response = await fetch(urlOf(url), {
-    method,
-    headers: { "x-holdfast-console": "1", "content-type": "application/json", accept },
-    signal,
-    ...(body === undefined ? {} : { body: JSON.stringify(body) }),
-  }).catch(() => {
-    throw new Error("There was no response. Check whether the change was applied, and try again.");
-  });
-  if (response.ok) return response;
-  if (response.status === 401) throw new Error("Your login has ended. Reload the page, and sign in again.");
-  const { error } = (await response.json().catch(() => ({ error: NO_RESPONSE }))) as { error?: string };
-  throw new Error(error ?? response.statusText);
-}
-
-const dialog = () => document.getElementById("question") as HTMLDialogElement;
-
 /** Runs something each time that a question is closed. */
 export function whenAnswered(run: () => void): void {
   dialog().addEventListener("close", run);
@@ -69,92 +69,53 @@ export function whenAnswered(run: () => void): void {
 
 /** Shows something once no other question is open. For what comes by itself, and may come several at a time. */
 export function inTurn(showIt: () => void): void {
-  if (dialog().open) dialog().addEventListener("close", () => inTurn(showIt), { once: true });
-  else showIt();
+  if (dialog().open) return dialog().addEventListener("close", () => inTurn(showIt), { once: true });
+  showIt();
+  arm();
 }
 
-/** The button of a change; greyed where `forbidden` gives a reason. */
+/** The button of a change of the cluster; greyed where `forbidden` gives a reason. */
 export function changeButton(
   label: string,
   kind: Change["kind"],
   target: string,
   forbidden: string,
 ): HTMLButtonElement {
-  const made = button(label, () => void propose(kind, target));
+  const made = button(label, () => {
+    const id = crypto.randomUUID();
+    const reason = el("input", { id: "reason", maxlength: 200, autocomplete: "off" });
+    const change = (hash: string) => ask("POST", "/change", { kind, target, id, hash, reason: reason.value });
+    void propose(kind, target, change, ({ needsReason = false }) => {
+      reason.required = needsReason;
+      return [labelled("Reason (logged)", reason)];
+    });
+  });
   made.disabled = forbidden !== "";
   made.title = forbidden;
   return made;
 }
 
-/** Shows what a change would do, and does it when that is confirmed. Nothing happens before. */
-async function propose(kind: Change["kind"], target: string): Promise<void> {
-  const id = crypto.randomUUID();
-  const draft = { kind, target, reason: "", hash: "", id };
-  const waiting = el("p", {}, "Planning the change.");
-  // The user may have closed it, and gone to another page.
-  const isAwaited = () => waiting.isConnected && dialog().open;
-  show("Please wait", waiting);
-  try {
-    let plan = await ask<Plan>("POST", "/plan", draft);
-    if (!isAwaited()) return;
-    const reason = el("input", { id: "reason", maxlength: 200, autocomplete: "off" });
-    const trouble = el("p", { class: "trouble", role: "alert" });
-    const confirm = el("button", { type: "submit", class: "main" });
-    const facts = el("dl");
-    const harms = el("div");
-    const form = el(
-      "form",
-      { method: "dialog" },
-      facts,
-      harms,
-      el("label", { for: "reason" }, "Reason (logged)"),
-      reason,
-      trouble,
-      el(
-        "footer",
-        {},
-        el("button", { type: "button", class: "plain", click: () => dialog().close() }, "Cancel"),
-        confirm,
-      ),
-    );
-    const present = () => {
-      facts.replaceChildren(
-        ...plan.facts.flatMap(([name, fact]) => [el("dt", {}, name), el("dd", {}, pathText(fact))]),
-      );
-      harms.replaceChildren(harmList(plan.harms ?? []));
-      reason.required = plan.needsReason === true;
-      trouble.textContent = visible(plan.blockers.join("; "));
-      confirm.textContent = plan.button;
-      confirm.disabled = plan.blockers.length > 0;
-    };
-    form.addEventListener("submit", (event) => {
-      event.preventDefault();
-      confirm.disabled = true;
-      ask("POST", "/change", { ...draft, hash: plan.hash, reason: reason.value })
-        .then(() => {
-          if (form.isConnected) dialog().close();
-          announce(plan.done);
-        })
-        .catch(async (error: Error) => {
-          // The world may have moved since: then there is another plan to look at.
-          const now = await ask<Plan>("POST", "/plan", draft).catch(() => plan);
-          const moved = now.hash !== plan.hash;
-          plan = now;
-          present();
-          trouble.textContent = moved ? "The cluster has changed. This is the new plan." : error.message;
-          confirm.disabled = plan.blockers.length > 0;
-        });
-    });
-    present();
-    show(plan.title, form);
-    reason.focus();
-  } catch (error) {
-    if (isAwaited()) tell("This cannot be done", visible((error as Error).message));
-  }
-}
+export const planOf = (kind: string, target: string): Promise<Plan> => ask("POST", "/plan", { kind, target });
 
-function harmList(harms: readonly string[]): Element {
-  return el("ul", { class: "harms warn" }, ...harms.map((harm) => el("li", {}, visible(harm))));
+/** Shows what an action would do, and runs it with the hash of what was confirmed. Nothing happens before. */
+export async function propose(
+  kind: string,
+  target: string,
+  run: (hash: string) => Promise<unknown>,
+  inputsFor: (plan: Plan) => Element[] = () => [],
+): Promise<void> {
+  const waiting = el("p", {}, "Planning the change.");
+  show("Please wait", waiting);
+  const plan = await planOf(kind, target).catch((error: Error) => error);
+  // The user may have closed it, and gone to another page.
+  if (!waiting.isConnected || !dialog().open) return;
+  if (plan instanceof Error) return tell("This cannot be done", visible(plan.message));
+  const submit = async (hash: string, shown: Consequences) => {
+    await run(hash);
+    announce((shown as Plan).done);
+    return undefined;
+  };
+  askForm(plan.title, inputsFor(plan), plan.button, submit, plan);
 }
 
 const ANNOUNCE_MS = 6_000;
@@ -168,36 +129,6 @@ export function announce(text: string): void {
   announcing = setTimeout(() => done.replaceChildren(), ANNOUNCE_MS);
 }
 
-/** What the `submit` of a form throws to show these, and to have the same form submitted once more. */
-export class Harmful extends Error {
-  constructor(readonly harms: readonly string[]) {
-    super("Nothing is changed yet. This is what the change does to clients:");
-  }
-}
-
-/** Asks for one line of text; null when it is left. */
-export function askText(title: string, label: string, value: string, action: string): Promise<string | null> {
-  return new Promise((resolve) => {
-    const input = el("input", { id: "text", value, autocomplete: "off" });
-    const form = el(
-      "form",
-      { method: "dialog" },
-      el("label", { for: "text" }, label),
-      input,
-      el(
-        "footer",
-        {},
-        el("button", { type: "button", class: "plain", click: () => dialog().close() }, "Cancel"),
-        el("button", { type: "submit", class: "main" }, action),
-      ),
-    );
-    form.addEventListener("submit", () => resolve(input.value));
-    show(title, form);
-    input.select();
-    dialog().addEventListener("close", () => resolve(null), { once: true });
-  });
-}
-
 /** An input of a form. */
 export interface Field {
   readonly label: string;
@@ -209,7 +140,7 @@ export function askFields(
   title: string,
   fields: readonly Field[],
   action: string,
-  submit: (values: string[]) => Promise<Element | undefined>,
+  submit: (values: string[], hash: string) => Promise<Element | undefined>,
   effect = "",
 ): void {
   const inputs = fields.map(({ secret }) =>
@@ -220,91 +151,90 @@ export function askFields(
     }),
   );
   const labels = fields.map(({ label }, i) => el("label", { class: "field" }, label, inputs[i]));
-  askForm(title, [...labels, ...(effect === "" ? [] : [el("p", { class: "hint" }, effect)])], action, () =>
-    submit(inputs.map(({ value }) => value)),
+  const values = () => inputs.map(({ value }) => value);
+  askForm(
+    title,
+    [...labels, ...(effect === "" ? [] : [el("p", { class: "hint" }, effect)])],
+    action,
+    (hash) => submit(values(), hash),
   );
 }
 
-/** Shows a form. It stays open with the error while `submit` fails; an element that `submit` returns replaces it. */
+const NO_CONSEQUENCES: Consequences = { hash: "" };
+
+/**
+ * Shows a form. `submit` sends the hash of the consequences that are shown; if the console finds others, the form shows those and
+ * asks again. It stays open with the error while `submit` fails. An element that `submit` returns replaces it.
+ */
 export function askForm(
   title: string,
   content: readonly Element[],
   action: string,
-  submit: () => Promise<Element | undefined>,
+  submit: (hash: string, shown: Consequences) => Promise<Element | undefined>,
+  planned = NO_CONSEQUENCES,
 ): void {
+  const facts = el("dl");
   const trouble = el("p", { class: "trouble", role: "alert" });
-  const harms = el("div");
-  const confirm = el("button", { type: "submit", class: "main" }, action);
-  const form = el(
-    "form",
-    { method: "dialog" },
-    ...content,
-    trouble,
-    harms,
-    el(
-      "footer",
-      {},
-      button("Cancel", () => dialog().close(), "plain"),
-      confirm,
-    ),
-  );
+  const harms = el("ul", { class: "harms warn" });
+  const confirm = el("button", { type: "submit", class: "main" });
+  const cancel = button("Cancel", () => dialog().close(), "plain");
+  const form = el("form", { method: "dialog" }, facts, ...content, trouble, harms, footer(cancel, confirm));
+  let shown = planned;
+  let isSending = false;
+  const present = (consequences: Consequences, why: string) => {
+    shown = consequences;
+    const { blockers = [], harms: all = [] } = shown;
+    facts.replaceChildren(
+      ...(shown.facts ?? []).flatMap(([name, fact]) => [el("dt", {}, name), el("dd", {}, pathText(fact))]),
+    );
+    harms.replaceChildren(...all.map((harm) => el("li", {}, visible(harm))));
+    trouble.textContent = visible([why, blockers.join("; ")].filter(Boolean).join(" "));
+    confirm.textContent = visible(shown.button ?? (all.length > 0 ? `${action} anyway` : action));
+    confirm.disabled = blockers.length > 0;
+  };
+  const rejected = (error: Error) => {
+    if (!form.isConnected) return;
+    if (error instanceof Unconfirmed) {
+      const how = shown.hash === "" ? "This is what it would do:" : "What it would do has changed.";
+      present(error.present, `${error.message} ${how}`);
+      arm();
+    } else present(planned === NO_CONSEQUENCES ? planned : shown, error.message);
+    dialog().scrollTo({ top: dialog().scrollHeight });
+  };
+  const accepted = (result: Element | undefined) => {
+    // A closed dialog keeps its content, and with it a password.
+    form.reset();
+    if (result === undefined) return void (form.isConnected && dialog().close());
+    if (form.isConnected) tell(title, result);
+    else inTurn(() => tell(title, result));
+  };
   form.addEventListener("submit", (event) => {
     event.preventDefault();
-    confirm.disabled = true;
+    if (isSending) return;
+    isSending = confirm.disabled = true;
     trouble.textContent = "";
-    submit().then(
-      (result) => {
-        if (result !== undefined) tell(title, result);
-        else if (form.isConnected) dialog().close();
-        // A closed dialog keeps its content, and with it a password.
-        form.reset();
-      },
-      (error: Error) => {
-        trouble.textContent = visible(error.message);
-        harms.replaceChildren(harmList(error instanceof Harmful ? error.harms : []));
-        confirm.textContent = error instanceof Harmful ? `${action} anyway` : action;
-        confirm.disabled = false;
-        dialog().scrollTo({ top: dialog().scrollHeight });
-      },
-    );
+    void submit(shown.hash, shown)
+      .then(accepted, rejected)
+      .finally(() => (isSending = false));
   });
+  // What was confirmed for other input does not hold for this.
+  if (planned === NO_CONSEQUENCES)
+    form.addEventListener("input", () => void (shown !== planned && !isSending && present(planned, "")));
+  present(planned, "");
   show(title, form);
-}
-
-/** Asks before something that cannot be undone. */
-export function confirmed(
-  title: string,
-  text: string,
-  action: string,
-  more: readonly string[] = [],
-): Promise<boolean> {
-  return new Promise((resolve) => {
-    const form = el(
-      "form",
-      { method: "dialog" },
-      el("p", {}, text),
-      more.length > 0 && el("ul", { class: "effects" }, ...more.map((each) => el("li", {}, visible(each)))),
-      el(
-        "footer",
-        {},
-        el("button", { type: "button", class: "plain", click: () => dialog().close() }, "Cancel"),
-        el("button", { type: "submit", class: "main" }, action),
-      ),
-    );
-    form.addEventListener("submit", () => resolve(true));
-    show(title, form);
-    dialog().addEventListener("close", () => resolve(false), { once: true });
-  });
 }
 
 export function tell(title: string, text: string | Element): void {
   const close = el("button", { type: "button", class: "main", click: () => dialog().close() }, "Close");
-  show(title, el("div", {}, el("div", {}, text), el("footer", {}, close)));
+  show(title, el("div", {}, el("div", {}, text), footer(close)));
 }
 
 function show(title: string, content: Element): void {
   dialog().replaceChildren(el("h2", { id: "question-title" }, visible(title)), content);
-  if (dialog().open) return;
+  if (dialog().open) {
+    content.querySelector<HTMLElement>("input, button")?.focus({ preventScroll: true });
+    return dialog().scrollTo({ top: 0 });
+  }
   const asked = document.activeElement;
   const key = asked?.closest("[data-key]")?.getAttribute("data-key");
   // The row may have been drawn again meanwhile: then the browser does not find the button to go back to.

@@ -1,6 +1,6 @@
 import type { DirectoriesView, DirectoryView } from "../picture.js";
 import { button, el, textInput } from "./dom.js";
-import { ask } from "./question.js";
+import { ask } from "./requests.js";
 import { visible } from "./words.js";
 
 const baseName = (path: string) => path.slice(path.lastIndexOf("/") + 1);

@@ -1,7 +1,8 @@
 import type { PermissionsView, ShareChange, ShareChanged, ShareDefinition, UserView } from "../picture.js";
 import { el, labelled, textInput } from "./dom.js";
 import { permissionInputs } from "./file-forms.js";
-import { ask, askForm, Harmful, tell, whenAnswered } from "./question.js";
+import { arm, askForm, tell } from "./question.js";
+import { ask } from "./requests.js";
 import { directoriesIn, directoryControl } from "./share-directory.js";
 import {
   accountsControl,
@@ -42,18 +43,9 @@ export function otherSettings(settings: Settings): string[] {
 
 export const exportsOf = ({ nfs = [] }: Settings) => nfs as readonly NfsExport[];
 
-/** The change whose harms the open dialog shows. */
-let warnedOf = "";
-whenAnswered(() => {
-  warnedOf = "";
-});
-
-/** Sends a change. One that harms clients is made only when it is sent again. Returns its warnings, if there are any. */
+/** Sends a change. Returns its warnings, if there are any. */
 export async function send(change: ShareChange, changed: () => Promise<void>): Promise<Element | undefined> {
-  const ifHarmful = warnedOf === JSON.stringify(change) ? "" : "ask";
-  const { warnings, harms } = await ask<ShareChanged>("POST", "/share", { ...change, ifHarmful });
-  warnedOf = harms ? JSON.stringify(change) : "";
-  if (harms) throw new Harmful(harms);
+  const { warnings } = await ask<ShareChanged>("POST", "/share", change);
   await changed();
   if (warnings.length === 0) return undefined;
   const tag = () => el("span", { class: "tag first warn" }, "warning");
@@ -65,8 +57,36 @@ export async function send(change: ShareChange, changed: () => Promise<void>): P
   );
 }
 
+/** A dialog for a share, which is shown again with a `notice` if the share has changed under it. */
+export type ShareDialog = (share: ShareDefinition, notice: Element[]) => Promise<void> | void;
+
+/** Sends a change of the share as a dialog has shown it. If that is out of date, the dialog begins again with the present share. */
+export async function sendFor(
+  { name, version }: ShareDefinition,
+  change: Omit<ShareChange, "name">,
+  changed: () => Promise<void>,
+  again: ShareDialog,
+): Promise<Element | undefined> {
+  try {
+    return await send({ ...change, name, version }, changed);
+  } catch (error) {
+    const shares = await ask<ShareDefinition[]>("GET", "/shares").catch(() => null);
+    const present = shares?.find((share) => share.name === name);
+    if (shares === null || present?.version === version) throw error;
+    if (present === undefined) throw new Error(`Share ${name} was removed meanwhile.`, { cause: error });
+    const text = "The share was changed meanwhile. This is how it is now.";
+    await again(present, [el("p", { class: "notice warn", role: "status" }, text)]);
+    arm();
+    throw error;
+  }
+}
+
 /** Asks for a new share, or for changes to one. Only what the user has changed is sent, so the rest stays as the cluster has it. */
-export async function askShare(share: ShareDefinition | null, changed: () => Promise<void>): Promise<void> {
+export async function askShare(
+  share: ShareDefinition | null,
+  changed: () => Promise<void>,
+  notice: Element[] = [],
+): Promise<void> {
   // Without these, accounts and the directory can still be typed.
   const [users, roots] = await Promise.all([
     ask<UserView[]>("GET", "/users").catch(() => []),
@@ -138,9 +158,9 @@ export async function askShare(share: ShareDefinition | null, changed: () => Pro
   });
   askForm(
     share === null ? "Add share" : `Change ${share.name}`,
-    [form],
+    [...notice, form],
     share === null ? "Add" : "Save",
-    async () => {
+    async (hash) => {
       const lines = [
         ...(directory === null ? [] : [`path=${JSON.stringify(directory.path())}`]),
         ...controls.flatMap((control, i) =>
@@ -149,18 +169,14 @@ export async function askShare(share: ShareDefinition | null, changed: () => Pro
         ...changedLines(othersBefore, others.value),
       ];
       if (share !== null && lines.length === 0) return undefined;
-      const action = share === null ? "add" : "set";
+      const change = { settings: lines.join("\n"), hash, ...rootDirectory.value() };
       const ifMissing = directory?.creates() ? "create" : "";
-      return send(
-        {
-          action,
-          name: share?.name ?? name.value.trim(),
-          settings: lines.join("\n"),
-          ifMissing,
-          ...rootDirectory.value(),
-        },
-        changed,
-      ).catch((error: Error) => {
+      const again: ShareDialog = (present, why) => askShare(present, changed, why);
+      const sent =
+        share === null
+          ? send({ ...change, action: "add", name: name.value.trim(), ifMissing }, changed)
+          : sendFor(share, { ...change, action: "set" }, changed, again);
+      return sent.catch((error: Error) => {
         markField(form, error.message);
         throw error;
       });

@@ -1,9 +1,11 @@
 import type { MountView, Named, Picture, ShareDefinition, ShareView, SpaceView } from "../picture.js";
 import { account, button, el, keep, table } from "./dom.js";
 import { mountCommands } from "./mount-commands.js";
-import { ask, askForm, tell } from "./question.js";
-import { askShare, exportsOf, otherSettings, send, SWITCHES } from "./share-form.js";
+import { askForm, tell } from "./question.js";
+import { ask } from "./requests.js";
+import { askShare, exportsOf, otherSettings, sendFor, SWITCHES } from "./share-form.js";
 import { bareName } from "./share-lists.js";
+import { markStale } from "./stale.js";
 import { bytes, visible } from "./words.js";
 
 const TAGS: Readonly<Record<string, string>> = { healthy: "good", degraded: "warn", failed: "bad" };
@@ -45,8 +47,10 @@ export function sharesPage(): { readonly root: HTMLElement; begin(): void; show(
 
   const readDefinitions = async () => {
     const request = ++requests;
+    markStale(rows, "loading", true);
     const read = await ask<ShareDefinition[]>("GET", "/shares").catch((error: Error) => error);
     if (request !== requests) return;
+    markStale(rows, "loading", false);
     failure = read instanceof Error ? `The settings cannot be read: ${read.message}` : "";
     definitions = read instanceof Error ? [] : read;
     draw();
@@ -74,7 +78,8 @@ export function sharesPage(): { readonly root: HTMLElement; begin(): void; show(
     note.textContent = visible(failure) || (names.length === 0 ? "No node reports a share." : "");
   };
 
-  const remove = ({ name, settings }: ShareDefinition) => {
+  const remove = (share: ShareDefinition, notice: Element[] = []) => {
+    const { name, settings } = share;
     const effect = `Clients lose access to it. The directory ${String(settings["path"])} and its files stay on the storage.`;
     const obstacle = el("p", { class: "trouble", role: "status" });
     ask("GET", `/share-removal?name=${encodeURIComponent(name)}`).catch((error: Error) => {
@@ -82,21 +87,21 @@ export function sharesPage(): { readonly root: HTMLElement; begin(): void; show(
     });
     askForm(
       `Remove share ${name}?`,
-      [el("p", { class: "path" }, visible(effect)), obstacle],
+      [...notice, el("p", { class: "path" }, visible(effect)), obstacle],
       "Remove",
-      () => {
+      (hash) => {
         // The removal brings its own error, if the files are still open.
         obstacle.remove();
-        return send({ action: "remove", name, settings: "" }, readDefinitions);
+        return sendFor(share, { action: "remove", settings: "", hash }, readDefinitions, remove);
       },
     );
   };
 
-  const reset = ({ name }: ShareDefinition) => {
+  const reset = (share: ShareDefinition, notice: Element[] = []) => {
     const effect =
       "The changes that the cluster stores are dropped, and the share is again what the nodes' configuration files say.";
-    askForm(`Reset share ${name}?`, [el("p", {}, effect)], "Reset", () =>
-      send({ action: "reset", name, settings: "" }, readDefinitions),
+    askForm(`Reset share ${share.name}?`, [...notice, el("p", {}, effect)], "Reset", (hash) =>
+      sendFor(share, { action: "reset", settings: "", hash }, readDefinitions, reset),
     );
   };
 
@@ -248,9 +253,14 @@ function showMount(share: ShareView, virtualIp: string): void {
   const commands = el("dl", { class: "commands" });
   const draw = () =>
     commands.replaceChildren(
-      ...mountCommands(share, server.value.trim() || virtualIp).flatMap(([client, command]) => [
+      ...mountCommands(share, server.value.trim() || virtualIp).flatMap(([client, command, note]) => [
         el("dt", {}, client),
-        el("dd", {}, el("code", {}, visible(command))),
+        el(
+          "dd",
+          {},
+          command !== "" && el("code", {}, visible(command)),
+          note && el("span", { class: "under" }, note),
+        ),
       ]),
     );
   server.addEventListener("input", draw);

@@ -1,7 +1,9 @@
 import type { Picture, UserChange, UserChanged, UserView } from "../picture.js";
 import { button, el, keep, table, textInput } from "./dom.js";
 import { domainSection } from "./domain.js";
-import { ask, askFields, askForm, confirmed, type Field, tell } from "./question.js";
+import { announce, askFields, askForm, type Field, propose } from "./question.js";
+import { ask } from "./requests.js";
+import { markStale } from "./stale.js";
 import { visible } from "./words.js";
 
 const NEW_PASSWORD: readonly Field[] = [
@@ -26,23 +28,30 @@ export function usersPage(): { readonly root: HTMLElement; refresh(): void; show
   );
 
   const refresh = async () => {
+    markStale(rows, "loading", true);
     const users = await ask<UserView[]>("GET", "/users").catch((error: Error) => error);
+    markStale(rows, "loading", false);
     const failed = users instanceof Error;
     add.hidden = failed;
     keep(rows, failed ? [] : users, ({ name }) => name, row);
     note.textContent = failed ? users.message : users.length === 0 ? "There are no users yet." : "";
   };
 
-  const change = async (action: UserChange["action"], name: string, value = "") => {
-    const changed = await ask<UserChanged>("POST", "/user", { action, name, value });
+  const change = async (action: UserChange["action"], name: string, value = "", hash = "") => {
+    const changed = await ask<UserChanged>("POST", "/user", { action, name, value, hash });
     await refresh();
     return changed;
   };
 
   const addUser = () =>
-    askFields("Add user", [{ label: "Name" }, ...NEW_PASSWORD], "Add", async ([name = "", ...twice]) => {
-      await change("add", name, samePassword(twice));
-    });
+    askFields(
+      "Add user",
+      [{ label: "Name" }, ...NEW_PASSWORD],
+      "Add",
+      async ([name = "", ...twice], hash) => {
+        await change("add", name, samePassword(twice), hash);
+      },
+    );
   const setPassword = (name: string) =>
     askFields(
       `Set the password of ${name}`,
@@ -50,6 +59,7 @@ export function usersPage(): { readonly root: HTMLElement; refresh(): void; show
       "Set password",
       async (twice) => {
         await change("passwd", name, samePassword(twice));
+        announce(`${name} has a new password.`);
       },
       "Logins with the old password end, also yours at this console if it is your own. WebDAV tokens stay valid.",
     );
@@ -71,7 +81,8 @@ export function usersPage(): { readonly root: HTMLElement; refresh(): void; show
       of: string,
     ) => {
       const input = textInput({ value, placeholder });
-      const save = async () => input.value === value || change(action, of, input.value.trim() || "none");
+      const save = async (hash: string) =>
+        input.value === value || change(action, of, input.value.trim() || "none", hash);
       return { root: el("label", { class: "field" }, visible(label), input), save };
     };
     const gidOf = (group: string) => String(groupIds.find((each) => each.name === group)?.gid ?? "");
@@ -86,30 +97,34 @@ export function usersPage(): { readonly root: HTMLElement; refresh(): void; show
       `Set the ids of ${name}`,
       [el("p", { class: "hint" }, hint), ...fields.map((each) => each.root)],
       "Save",
-      async () => {
-        for (const { save } of fields) await save();
+      async (hash) => {
+        for (const { save } of fields) await save(hash);
       },
     );
   };
 
-  /** A button for a change that needs a confirmation and no input. */
-  const confirmButton = (
-    label: string,
-    title: string,
-    effect: string,
-    ...args: Parameters<typeof change>
-  ) => {
-    const run = async () => {
-      const [action, name] = args;
-      const dependents = action === "remove" || action === "disable" ? await dependentsOf(name) : [];
-      const text = dependents.length === 0 ? effect : `${effect} This depends on the user:`;
-      if (await confirmed(`${title}?`, text, title.split(" ")[0] ?? "", dependents))
-        await change(...args).catch((error: Error) => tell("The change failed", error.message));
-    };
-    const made = button(label, () => void run());
+  /** A button whose question has its title. */
+  const titledButton = (label: string, title: string, click: () => void) => {
+    const made = button(label, click);
     made.setAttribute("aria-label", visible(title));
     return made;
   };
+  const takeButton = (
+    title: string,
+    effect: string,
+    action: UserChange["action"],
+    name: string,
+    value: string,
+  ) =>
+    titledButton("×", title, () =>
+      askForm(`${title}?`, [el("p", {}, visible(effect))], title.split(" ")[0] ?? "", async () => {
+        await change(action, name, value);
+      }),
+    );
+  const endButton = (verb: string, action: "disable" | "remove", name: string) =>
+    titledButton(`${verb}…`, `${verb} ${name}`, () => {
+      void propose(`${action}-user`, name, (hash) => change(action, name, "", hash));
+    });
 
   const row = (user: UserView): Element => {
     const { name, smb, password, groups, groupIds, tokens, inCluster, inFile } = user;
@@ -118,8 +133,7 @@ export function usersPage(): { readonly root: HTMLElement; refresh(): void; show
     const groupTag = (group: string) =>
       tag(
         withGid.get(group) ?? group,
-        confirmButton(
-          "×",
+        takeButton(
           `Remove ${name} from ${group}`,
           "The user loses the group's permissions.",
           "remove-group",
@@ -130,7 +144,13 @@ export function usersPage(): { readonly root: HTMLElement; refresh(): void; show
     const tokenTag = (label: string) =>
       tag(
         label,
-        confirmButton("×", `Revoke token ${label}`, "Its sessions are closed.", "remove-token", name, label),
+        takeButton(
+          `Revoke token ${label}`,
+          `The sessions of ${name} with this token are closed.`,
+          "remove-token",
+          name,
+          label,
+        ),
       );
     const protocols = [smb && "SMB", password && "WebDAV"].filter(Boolean).join(", ");
     const disabled = protocols === "" && tokens.length === 0;
@@ -164,34 +184,13 @@ export function usersPage(): { readonly root: HTMLElement; refresh(): void; show
         "td",
         { class: "actions" },
         button("Set password…", () => setPassword(name)),
-        !disabled &&
-          confirmButton(
-            "Disable…",
-            `Disable ${name}`,
-            "The password and tokens are deleted, and the user's sessions are closed.",
-            "disable",
-            name,
-          ),
-        confirmButton(
-          "Remove…",
-          `Remove ${name}`,
-          "The user's sessions are closed. Files are kept.",
-          "remove",
-          name,
-        ),
+        !disabled && endButton("Disable", "disable", name),
+        endButton("Remove", "remove", name),
       ),
     );
   };
 
   return { root, refresh: () => void refresh(), show: (picture) => domain.show(picture) };
-}
-
-/** The exports and shares that name a user, in sentences. */
-function dependentsOf(user: string): Promise<string[]> {
-  return ask<{ dependents: string[] }>("GET", `/dependents?user=${encodeURIComponent(user)}`).then(
-    ({ dependents }) => dependents,
-    (error: Error) => [`Perhaps shares and exports, which cannot be read now: ${error.message}`],
-  );
 }
 
 const idsText = (ids: UserView["ids"]) => (ids ? `${ids.uid}:${ids.gid}` : "");

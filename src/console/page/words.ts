@@ -41,10 +41,15 @@ export function day(ms: number): string {
   return date(ms) === "today" ? `today, ${clock(ms, false)}` : date(ms);
 }
 
+/** Joiners are part of an emoji, and some scripts need them between their letters. */
+const IN_EMOJI =
+  /(?<=\p{Extended_Pictographic}[\uFE0F\p{Emoji_Modifier}]?)\u200D(?=\p{Extended_Pictographic})/u;
+const IN_WORD = /(?<=[\p{L}\p{M}])(?<![\p{sc=Latin}\p{sc=Greek}\p{sc=Cyrillic}])\p{Join_Control}(?=\p{L})/u;
+const HIDDEN = new RegExp(`(${IN_EMOJI.source}|${IN_WORD.source})|[\\p{Cc}\\p{Cf}\\u2028\\u2029]`, "gu");
+
 /** Names may hold characters that hide or turn what stands beside them: those are shown by their number. */
 export function visible(name: string): string {
-  return name.replaceAll(
-    /[\p{Cc}\p{Cf}\u2028\u2029]/gu,
-    (char) => `<${(char.codePointAt(0) ?? 0).toString(16)}>`,
-  );
+  return name
+    .replaceAll(/\r?\n/g, "↵")
+    .replaceAll(HIDDEN, (char, whole?: string) => whole ?? `<${(char.codePointAt(0) ?? 0).toString(16)}>`);
 }

@@ -41,7 +41,8 @@ export class LockObservers {
     for (const holder of state.lockHolders(lock))
       if (oldest === undefined || (holder.token - oldest.token || holder.number - oldest.number) < 0)
         oldest = holder;
-    const position = revision + state.cluster().tokenOffset;
-    return { token: oldest?.token ?? 0, value: oldest?.value ?? "", position };
+    const { tokenOffset, formerUids, uid } = state.cluster();
+    const [position, lineage] = [revision + tokenOffset, formerUids[0] ?? uid];
+    return { token: oldest?.token ?? 0, value: oldest?.value ?? "", position, lineage };
   }
 }

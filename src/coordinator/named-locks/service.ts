@@ -1,6 +1,7 @@
-import type { Replica } from "../../replica/index.js";
+import type { Subject } from "../../access/subject.js";
+import type { Replica, Sender } from "../../replica/index.js";
 import type { Runtime } from "../../runtime/api.js";
-import { EventKind, type StateView, supports } from "../../state/index.js";
+import { EventKind, formerLockShare, type StateView } from "../../state/index.js";
 import { idOf } from "../../state/ids.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
@@ -9,7 +10,7 @@ import {
   checkedLockTimeout,
   checkedLockValue,
   endDigestOf,
-  holderIds,
+  holderId,
   holderName,
   type LockCaller,
   type LockChannel,
@@ -42,9 +43,9 @@ export class NamedLockService implements LockService {
   readonly channels = new Set<Channel>();
   readonly renewals: LockRenewals;
   readonly observers: LockObservers;
-  /** Why a caller may not take the lock with a plain name. Set by the node, which knows who is who. */
-  refusal: (caller: LockCaller, name: string) => HoldfastError | null = () => null;
-  private readonly timeouts: LockTimeouts;
+  /** Set by a node with TLS, which knows who is who. Without it every caller may use every name. */
+  subjectOf: ((caller: LockCaller) => Subject) | undefined;
+  readonly timeouts: LockTimeouts;
   private readonly endings: (() => void)[];
 
   constructor(
@@ -77,16 +78,6 @@ export class NamedLockService implements LockService {
     return channel;
   }
 
-  usesLockFile(principal: string, holder: v1.ILockHolder): boolean {
-    const { state } = this.replica;
-    if (!supports(state.cluster(), "locksByName")) return true;
-    return state.session(holderIds(principal, holder).sessionId) !== undefined;
-  }
-
-  readBarrier(): Promise<unknown> {
-    return this.replica.readBarrier();
-  }
-
   /** A watchdog reports that the process with this secret has ended. */
   async processEnded(secret: Uint8Array): Promise<void> {
     const processId = processIdOf(endDigestOf(secret));
@@ -94,15 +85,8 @@ export class NamedLockService implements LockService {
     while (this.replica.state.hasLockClaimsOf(processId));
   }
 
-  /** A member of an earlier version could not apply the commands. This node may only lag behind the log. */
-  checkVersion(): void {
-    if (!supports(this.replica.state.cluster(), "locksByName"))
-      throw new HoldfastError(ErrorCode.NOT_READY, `${this.node} is not at cluster version 14 yet`);
-  }
-
-  async execute(command: v1.ICommand): Promise<v1.ICommandResult> {
-    this.checkVersion();
-    const result = await this.replica.propose(command);
+  async execute(command: v1.ICommand, sender?: Sender): Promise<v1.ICommandResult> {
+    const result = await this.replica.propose(command, { sender });
     if (result.error) throw HoldfastError.fromDetail(result.error);
     return result;
   }
@@ -125,18 +109,22 @@ export class NamedLockService implements LockService {
 class Channel implements LockChannel {
   private readonly waits = new Map<string, Wait>();
   private readonly observers = new Map<number, Observer>();
-  private closed = false;
+  private readonly subject: Subject | undefined;
+  private readonly sender: { readonly client: string; isGone: boolean };
 
   constructor(
     private readonly service: NamedLockService,
     readonly caller: LockCaller,
     readonly notify: (notice: v1.ILockNotice) => void,
-  ) {}
+  ) {
+    this.subject = service.subjectOf?.(caller);
+    this.sender = { client: caller.address, isGone: false };
+  }
 
   async acquire(request: v1.IAcquireNamedLock): Promise<v1.ILockStatus> {
     const { principal, address, ingress } = this.caller;
-    const { id } = holderIds(principal, request);
-    const { share, name } = this.permitted(request.name ?? "");
+    const id = holderId(principal, request);
+    const { share, name } = this.permitted("Acquire", request.name ?? "");
     const holder = request.holder ?? "";
     const claim: v1.ILockClaimRecord = {
       id,
@@ -154,8 +142,11 @@ class Channel implements LockChannel {
       processId: request.endDigest?.length ? processIdOf(request.endDigest) : null,
     };
     const waits = request.waits ?? false;
-    const result = await this.service.execute({
-      acquireLock: { claim, waits, endsOrphans: request.closeMyOrphans ?? false },
+    const outsider = this.subject?.groups.isOutsider(name) ?? false;
+    const acquireLock = { claim, waits, endsOrphans: request.closeMyOrphans ?? false, outsider };
+    const result = await this.service.execute({ acquireLock }, this.sender).catch((error: unknown) => {
+      // This node may have learned of the name's group only with that entry.
+      throw (outsider && this.subject?.lockRefusal("Acquire", name)) || error;
     });
     const status = result.namedLock ?? {};
     if (!status.waits) return status;
@@ -168,9 +159,11 @@ class Channel implements LockChannel {
   }
 
   async release(request: v1.IReleaseNamedLock): Promise<void> {
-    const { id } = holderIds(this.caller.principal, request);
+    const id = holderId(this.caller.principal, request);
     this.unwatch(idOf(id));
-    await this.service.execute({ releaseLock: { id, settled: request.settled ?? false } });
+    // The next holder waits for a release, also when its caller does not.
+    const sender = { ...this.sender, isGone: false };
+    await this.service.execute({ releaseLock: { id, settled: request.settled ?? false } }, sender);
   }
 
   async renew(holders: readonly v1.ILockHolder[]): Promise<v1.ILockStatus[]> {
@@ -179,26 +172,36 @@ class Channel implements LockChannel {
         ErrorCode.LIMIT_EXCEEDED,
         `a renewal names 1 to ${limits.renewalsPerCallMax} holders, not ${holders.length}`,
       );
-    const ids = holders.map((holder) => holderIds(this.caller.principal, holder).id);
-    this.service.checkVersion();
+    const ids = holders.map((holder) => holderId(this.caller.principal, holder));
+    if (this.subject !== undefined) for (const id of ids) this.leaveIfClosed(id);
     return this.service.renewals.renew(ids);
+  }
+
+  /** A waiter from before its name's group was known loses its place, and is rejected when it asks again. A holder stays. */
+  private leaveIfClosed(id: Uint8Array): void {
+    const claim = this.service.replica.state.lockClaim(id);
+    if (claim?.token === 0 && !claim.away && this.isClosed(claim))
+      this.leave({ id, revision: claim.changedRevision });
   }
 
   async observe(request: v1.IObserveNamedLock): Promise<v1.ILockView> {
     const { replica, runtime, observers } = this.service;
     const id = request.observer ?? 0;
     if (request.stop) return (this.unobserve(id), {});
-    let observer: Observer;
-    try {
-      observer = this.observerOf(id, this.permitted(request.name ?? ""));
-    } catch (refusal) {
-      this.unobserve(id);
-      throw refusal;
-    }
+    const permitted = () => {
+      try {
+        return this.observerOf(id, this.permitted("Observe", request.name ?? ""));
+      } catch (refusal) {
+        this.unobserve(id);
+        throw refusal;
+      }
+    };
+    const observer = permitted();
     await replica.readBarrier(runtime.clock.monotonicMs() + OBSERVE_WITHIN_MS);
-    this.service.checkVersion();
+    // This node may have been behind, and not known of the name's group.
+    if (this.isClosed(observer)) permitted();
     // Only now, or a node that is behind would tell of holders that are long gone.
-    if (this.observers.get(id) === observer && !this.closed) observers.add(observer);
+    if (this.observers.get(id) === observer && !this.sender.isGone) observers.add(observer);
     return observers.viewOf(observer, replica.appliedIndex);
   }
 
@@ -211,7 +214,10 @@ class Channel implements LockChannel {
         ErrorCode.LIMIT_EXCEEDED,
         `a session has at most ${limits.observersPerSessionMax} observers`,
       );
-    const observer: Observer = { ...lock, tell: (view) => this.notify({ observer: id, view }) };
+    const tell = (view: v1.ILockView) => {
+      if (!this.isClosed(lock)) this.notify({ observer: id, view });
+    };
+    const observer: Observer = { ...lock, tell };
     this.observers.set(id, observer);
     return observer;
   }
@@ -223,7 +229,7 @@ class Channel implements LockChannel {
   }
 
   close(): void {
-    this.closed = true;
+    this.sender.isGone = true;
     this.service.channels.delete(this);
     for (const id of this.observers.keys()) this.unobserve(id);
     for (const [key, wait] of this.waits) {
@@ -240,7 +246,7 @@ class Channel implements LockChannel {
   }
 
   private watch(wait: Wait): void {
-    if (this.closed) return this.leave(wait);
+    if (this.sender.isGone) return this.leave(wait);
     const key = idOf(wait.id);
     this.unwatch(key);
     this.waits.set(key, wait);
@@ -258,16 +264,20 @@ class Channel implements LockChannel {
   }
 
   /** If the command is lost, the claim ends at its timeout. */
-  private leave({ id, revision }: Wait): void {
+  private leave({ id, revision }: Pick<Wait, "id" | "revision">): void {
     const { replica } = this.service;
     if (replica.state.lockClaim(id)?.changedRevision === revision)
       void replica.propose({ leaveLockQueue: { id, changedRevision: revision } });
   }
 
-  private permitted(text: string): LockName {
+  private isClosed({ name }: LockName): boolean {
+    return this.subject?.groups.closes(name) !== undefined;
+  }
+
+  private permitted(action: string, text: string): LockName {
     const lock = lockNamed(this.service.replica.state, text);
-    const refusal = lock.share === "" ? this.service.refusal(this.caller, lock.name) : null;
-    if (refusal !== null) throw refusal;
+    const refusal = this.subject?.lockRefusal(action, lock.name);
+    if (refusal) throw refusal;
     return lock;
   }
 }
@@ -281,5 +291,6 @@ export function lockNamed(state: StateView, text: string): LockName {
     });
   if (parsed.share === "") return parsed;
   const isNamed = ({ name }: v1.IShareRecord) => shareKey(name ?? "") === shareKey(parsed.share);
-  return { share: state.cluster().shares.find(isNamed)?.name ?? parsed.share, name: parsed.name };
+  const share = state.cluster().shares.find(isNamed)?.name ?? parsed.share;
+  return { share: share === formerLockShare(state.cluster()) ? "" : share, name: parsed.name };
 }

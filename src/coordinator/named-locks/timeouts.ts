@@ -69,6 +69,14 @@ export class LockTimeouts {
     });
   }
 
+  /** The claim's last renewal, the time since then, and the time until it expires. Undefined if this member does not lead. */
+  timesOf(claim: ClaimRecord): { renewedMs: number; silentMs: number; leftMs: number } | undefined {
+    if (this.leadership === null) return undefined;
+    const deadlineMs = deadlineOf(this.leadership, claim);
+    const leftMs = Math.max(0, deadlineMs - this.replica.clusterTimeMs());
+    return { renewedMs: deadlineMs - claim.timeoutMs, silentMs: claim.timeoutMs - leftMs, leftMs };
+  }
+
   private leads(leadership: Leadership): boolean {
     const { ready, term } = this.replica.leader();
     return ready && term === leadership.term && leadership === this.leadership;

@@ -3,14 +3,13 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { checkVersion } from "../../wire/file-protocol.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
-import { BUILT_IN_SHARE, OUTDATED_LOCKER } from "../../wire/named-locks.js";
 import type { PeerInfo } from "../api.js";
 import type { NodeCore } from "../core.js";
 import { listedShares } from "../resolve.js";
 import { sameBytes } from "../../wire/same-bytes.js";
 import { connectedSession, loadSession } from "../sessions/load-session.js";
 import type { OwnedSession } from "../sessions/sessions.js";
-import { needFeature, position } from "./call.js";
+import { position } from "./call.js";
 
 /** The 16 bytes of a guid; throws INVALID_ARGUMENT for any other length. */
 export function checkGuid(guid: Uint8Array | null | undefined, what: string): Uint8Array {
@@ -30,10 +29,8 @@ export async function openSession(
 ): Promise<OwnedSession> {
   checkVersion(request.protocolVersion);
   checkTakesSessions(core);
-  if (peer.oneLock) needFeature(core, "namedLocks", "the Locks service");
   // An operator must follow no link that a user has made.
   const posix = request.posix || peer.identity?.isOperator;
-  if (posix) needFeature(core, "posix", "POSIX sessions");
   const resumeToken = core.options.runtime.random.bytes(limits.guidBytes);
   const login = peer.login?.(resumeToken) ?? "";
   const connectedBy = position(request.connectedBy ?? channelRevision, "connected_by");
@@ -41,7 +38,7 @@ export async function openSession(
     clientGuid: checkGuid(request.clientGuid, "client guid"),
     principal: peer.principal,
     clientName: (request.clientName ?? "").slice(0, limits.labelBytesMax / 4),
-    ...(core.has("clientAddresses") ? { clientAddress: peer.ingress?.address ?? peer.address } : {}),
+    clientAddress: peer.ingress?.address ?? peer.address,
     timeoutMs: request.timeoutMs ?? 0,
     node: core.node,
     nodeIncarnation: core.options.lease.incarnation,
@@ -50,9 +47,7 @@ export async function openSession(
     ...(peer.previousOfPrincipal ? { previousOfPrincipal: true } : {}),
     ...(peer.singleCalls ? { singleCalls: true } : {}),
     ...(request.oneAddress ? { oneAddress: true } : {}),
-    ...(posix ? { posix: true } : {}),
-    ...(peer.oneLock ? { oneLock: true } : {}),
-    ...(posix && core.has("lateSessionOpens") ? { connectedBy } : {}),
+    ...(posix ? { posix: true, connectedBy } : {}),
     ...(request.sessionId ? { sessionId: position(request.sessionId, "session id") } : {}),
     ...(login !== "" ? { login } : {}),
     resumeToken,
@@ -156,7 +151,7 @@ export function isClientOf(record: v1.ISessionRecord, peer: PeerInfo, context: v
   if (peer.resumesById) return record.principal === peer.principal && !!record.posix;
   return (
     record.principal === peer.principal &&
-    (peer.oneLock ? !!record.oneLock : sameBytes(record.resumeToken, context.resumeToken)) &&
+    sameBytes(record.resumeToken, context.resumeToken) &&
     sameBytes(record.clientGuid, checkGuid(context.clientGuid, "client guid"))
   );
 }
@@ -173,19 +168,6 @@ async function notHere(core: NodeCore, id: number): Promise<never> {
     owner: { node: record.owner ?? "" },
     epoch: record.epoch ?? 0,
   });
-}
-
-/** Where the files of named locks are, below cluster version 14. Until the cluster has recorded that, it is the first share by name, as for release 0.4.0. */
-export function lockShareFor(
-  core: NodeCore,
-  session: OwnedSession,
-  { ingress }: Pick<PeerInfo, "ingress">,
-): string {
-  if (core.has("locksByName")) throw HoldfastError.fromDetail(OUTDATED_LOCKER);
-  const { lockShare } = core.options.cluster();
-  if (core.findVfs(lockShare) !== undefined) return lockShare;
-  const [first] = listedShares(core, core.identityOf(session), ingress).sort();
-  return first ?? (core.has("namedLocks") ? BUILT_IN_SHARE : "");
 }
 
 /** What a client needs to know of its session. */
@@ -220,8 +202,8 @@ export async function sessionInfo(
     connection: record.connection ?? 0,
     channels: session.channels.size,
     takesPuts: true,
-    locksByName: core.has("locksByName"),
-    setsReadOnly: core.has("attributesByPath"),
+    locksByName: true,
+    setsReadOnly: true,
     clusterUid: cluster?.uid ?? "",
   };
 }

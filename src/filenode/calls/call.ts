@@ -1,7 +1,6 @@
 import type { Ingress } from "../../access/exposure.js";
 import type { Take } from "../../coordinator/api.js";
 import { isInterim } from "../../wire/stored-responses.js";
-import type { Feature } from "../../state/versions.js";
 import { classOf, ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { toBigInt, v1 } from "../../wire/index.js";
 import { type NodeCore, StateError } from "../core.js";
@@ -76,14 +75,6 @@ export function position(value: number | null | undefined, what: string): number
   if (wide > BigInt(Number.MAX_SAFE_INTEGER))
     throw new HoldfastError(ErrorCode.INVALID_PARAMETER, `${what} ${wide} is beyond what a file can hold`);
   return Number(wide);
-}
-
-/** Throws NOT_SUPPORTED until all members support a feature. */
-export function needFeature(core: NodeCore, feature: Feature, what: string): void {
-  if (core.has(feature)) return;
-  throw new HoldfastError(ErrorCode.NOT_SUPPORTED, `not every member of the cluster knows ${what} yet`, {
-    next: "update all nodes",
-  });
 }
 
 /** Throws NOT_SUPPORTED unless the request is for this kind of session. */
@@ -245,7 +236,7 @@ export async function overrule(
   undo?: v1.ICommand,
 ): Promise<never> {
   const commands = undo ? [undo] : [];
-  if (call.request?.sequence && core.has("storedRejections")) commands.push(rejectCommand(call, error, true));
+  if (call.request?.sequence) commands.push(rejectCommand(call, error, true));
   if (commands.length > 0) {
     const { batch } = await core.execute({ batch: { commands, firstGuards: true } }, call.deadlineMs);
     const failure = batch?.results?.[0]?.error;

@@ -25,7 +25,7 @@ const OPEN_AT_ONCE = 16;
 export async function fetchCall(core: NodeCore, call: Call, request: v1.IFetchRequest): Promise<Reply> {
   const share = request.share ?? "";
   resolveShare(core, core.identityOf(call.session), share, "read");
-  const forRestore = request.forRestore && call.session.identity?.isOperator && core.has("restoringPuts");
+  const forRestore = request.forRestore && call.session.identity?.isOperator;
   const fetch = async (path: string, bytesMax: number): Promise<v1.IFetchReply> => {
     const named = { share, path, ignoreCase: request.ignoreCase };
     const file = await resolve(core, call, named, { use: "read", access: access.readData });

@@ -11,7 +11,7 @@ import { isInSnapshot } from "../../wire/paths.js";
 import type { Resolved, Wanted } from "../resolution.js";
 import { isSpecial } from "../../vfs/special-files.js";
 import type { NodeCore } from "../core.js";
-import { type Call, commandOf, needFeature } from "./call.js";
+import { type Call, commandOf } from "./call.js";
 import { hasNoContent, labelsOfNew } from "./posix-change.js";
 import { useOf } from "./rights.js";
 
@@ -85,10 +85,8 @@ export function accessBeyondAcl(
 ): v1.IOpenHandle {
   const asked = command.desiredAccess ?? 0;
   const fields: v1.IOpenHandle = {};
-  if (asked & access.systemSecurity && isAdministrator(core.identityOf(session))) {
-    needFeature(core, "auditLists", "access to audit lists");
+  if (asked & access.systemSecurity && isAdministrator(core.identityOf(session)))
     fields.systemSecurity = true;
-  }
   const onlyOptions = asked & access.maximumAllowed && !(mapGeneric(asked) & WRITES_DATA);
   if (stat?.readOnly && onlyOptions) {
     fields.limitsAccess = true;
@@ -106,7 +104,7 @@ export function openCommand(
   seen: v1.IObservedFile,
 ): v1.IOpenHandle {
   // Only the NFS server answers recalls. A snapshot is removed without one.
-  const mayDelegate = call.authSys && core.has("nfsDelegations") && !isInSnapshot(path);
+  const mayDelegate = call.authSys && !isInSnapshot(path);
   return {
     ...commandOf(call),
     createGuid: request.createGuid ?? null,
@@ -131,9 +129,9 @@ export function openCommand(
     closeMyOrphans: request.closeMyOrphans ?? false,
     handleId,
     ...labelsOfNew(core, call, request),
-    ...(call.authSys?.isTrusted && core.has("handleUids") && { uid: call.authSys.uid }),
+    ...(call.authSys?.isTrusted && { uid: call.authSys.uid }),
     ...(mayDelegate && request.nfsDelegationId && { nfsDelegationId: request.nfsDelegationId }),
     ...(request.putsOnly && { putsOnly: true }),
-    ...(request.locksOnly && core.has("namedLocks") && { locksOnly: true, namedLock: !!request.namedLock }),
+    ...(request.locksOnly && { locksOnly: true }),
   };
 }

@@ -111,7 +111,7 @@ async function abandon(core: NodeCore, call: Call, request: v1.IRequestId): Prom
 }
 
 /** Uses a request id up, with a command that needs no free space. False: a call has used it before. */
-export async function useUp(core: NodeCore, call: Call, request: v1.IRequestId): Promise<boolean> {
+async function useUp(core: NodeCore, call: Call, request: v1.IRequestId): Promise<boolean> {
   const cancelPending = { fence: call.session.fence(), request, pendingId: 0 };
   const { error, repeated } = await core.options.coordinator.execute({ cancelPending }, call.deadlineMs);
   if (!error || error.code === ErrorCode.NO_CHANGE) return true;

@@ -108,7 +108,7 @@ function apply(
   return untilObservationHolds(core, call, async () => {
     const seenRevision = core.revision;
     const found = await find();
-    const posixAttributes = encodedChange(core, await allowedChange(core, found, request, size !== null));
+    const posixAttributes = encodedChange(await allowedChange(core, found, request, size !== null));
     const { share, path, vfs, stat, handle } = found;
     const { fileId, directory } = stat;
     const effect = {

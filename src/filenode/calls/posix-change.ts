@@ -3,7 +3,6 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
 import type { Caller } from "../resolution.js";
-import { needFeature } from "./call.js";
 import type { PosixLabels } from "../../vfs/api.js";
 
 const MODE_BITS = 0o7777;
@@ -18,13 +17,9 @@ export function labelsIn(posix: Change["posix"]): PosixLabels {
 }
 
 /** For `EffectRecord.posixAttributes`. It is never empty. */
-export function encodedChange(
-  core: NodeCore,
-  { posix, modified = null, accessed = null }: Change,
-): Uint8Array {
+export function encodedChange({ posix, modified = null, accessed = null }: Change): Uint8Array {
   const { mode = null, uid = null, gid = null } = labelsIn(posix);
   const created = posix?.created ?? null;
-  if (created !== null) needFeature(core, "posixCreationTimes", "creation times of POSIX sessions");
   if (mode !== null && mode > MODE_BITS)
     throw new HoldfastError(
       ErrorCode.INVALID_PARAMETER,
@@ -39,7 +34,7 @@ export function labelsOfNew(
   { session }: Caller,
   { posix }: Change,
 ): { posixAttributes?: Uint8Array } {
-  return session.record.posix && posix ? { posixAttributes: encodedChange(core, { posix }) } : {};
+  return session.record.posix && posix ? { posixAttributes: encodedChange({ posix }) } : {};
 }
 
 export function hasNoContent(path: string): HoldfastError {

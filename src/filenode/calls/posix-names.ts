@@ -12,7 +12,7 @@ import { indexedPath } from "../files/directory-index.js";
 import { staleFileId } from "../files/expected.js";
 import { locate, pathsDuring } from "../files/locate.js";
 import { closeDirectories, resolve, resolveShare } from "../resolve.js";
-import { type Call, needFeature, needPosix, type Reply } from "./call.js";
+import { type Call, needPosix, type Reply } from "./call.js";
 import { byPath } from "./names.js";
 import { labelsOfNew } from "./posix-change.js";
 
@@ -32,7 +32,6 @@ export function symlinkCall(core: NodeCore, call: Call, request: v1.ISymlinkRequ
 
 export function mknodCall(core: NodeCore, call: Call, request: v1.IMknodRequest): Promise<Reply> {
   needPosix(call.session, "mknod");
-  needFeature(core, "specialFiles", "FIFOs and sockets");
   const type: SpecialType = request.socket ? "socket" : "fifo";
   return createSpecial(core, call, request, v1.EffectKind.EFFECT_MKNOD, Buffer.from(type));
 }
@@ -51,7 +50,7 @@ function createSpecial(
     { use: "write", access: 0, creates: "file" },
     async ({ share, path, stat }) => {
       if (stat !== null && !call.replay) throw collision(path);
-      const labels = core.has("specialFiles") ? labelsOfNew(core, call, request) : {};
+      const labels = labelsOfNew(core, call, request);
       return { kind, share, path, fileId: stat?.fileId ?? "", description, ...labels };
     },
   );

@@ -2,7 +2,7 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
-import { type Call, handleOf, needFeature, needPosix, type Reply } from "./call.js";
+import { type Call, handleOf, needPosix, type Reply } from "./call.js";
 import { targetOf } from "./target.js";
 
 /** Throws FILE_CLOSED if the request's handle has another file open than the expected one (semantics.md P8). */
@@ -33,7 +33,6 @@ export async function setClientRecordCall(
   { record }: v1.ISetClientRecordRequest,
 ): Promise<Reply> {
   needPosix(session, "set_client_record");
-  needFeature(core, "clientRecords", "records of clients");
   await core.execute({ setClientRecord: { fence: session.fence(), record: record ?? null } }, deadlineMs);
   return { done: {} };
 }

@@ -13,7 +13,7 @@ import { digestOf } from "../effects/append.js";
 import { removeFromWorkspaces } from "../effects/workspace.js";
 import { dropHandle, takeHandle } from "../files/handles.js";
 import { clientName, clientPath } from "../../vfs/paths.js";
-import { type Call, handleOf, needFeature, onHandle, position, type Reply } from "./call.js";
+import { type Call, handleOf, onHandle, position, type Reply } from "./call.js";
 import { type EffectRequest, effectOnce, untilObservationHolds } from "./effect.js";
 import { checkTime } from "./info.js";
 import { checkedLength, queued, withoutConflict } from "./io.js";
@@ -102,7 +102,7 @@ function stagedFile(given: v1.IStagedFile): v1.StagedFile {
 /** Gives content, staged or inline, its name: one effect, whatever its size. */
 export async function putCall(core: NodeCore, call: Call, request: v1.IPutRequest): Promise<Reply> {
   const { restored } = request;
-  if (restored) checkRestoring(core, call, request);
+  if (restored) checkRestoring(call, request);
   const resolveNow = async () => {
     const seenRevision = core.revision;
     return { seenRevision, ...(await resolve(core, call, request, WRITES_CONTENT)) };
@@ -132,7 +132,7 @@ export async function putCall(core: NodeCore, call: Call, request: v1.IPutReques
     parentKey: request.parentLeaseKey ?? null,
     ...(request.ignoreCase ? { asked: { path: asked } } : {}),
     ...(handle === undefined ? {} : { handle }),
-    ...(restored ? { posixAttributes: encodedChange(core, restored) } : {}),
+    ...(restored ? { posixAttributes: encodedChange(restored) } : {}),
     ...(content === undefined ? {} : { data: content, dataDigest: digestOf(content) }),
   };
   let tries = 0;
@@ -179,12 +179,7 @@ export async function putCall(core: NodeCore, call: Call, request: v1.IPutReques
   return reply;
 }
 
-function checkRestoring(
-  core: NodeCore,
-  { session }: Call,
-  { restored, onlyNew, staged }: v1.IPutRequest,
-): void {
-  needFeature(core, "restoringPuts", "puts of restored files");
+function checkRestoring({ session }: Call, { restored, onlyNew, staged }: v1.IPutRequest): void {
   if (!session.record.posix || !session.identity?.isOperator)
     throw new HoldfastError(ErrorCode.ACCESS_DENIED, "only an operator's session puts a restored file");
   if (!onlyNew || staged?.length)

@@ -12,7 +12,7 @@ import { connectedSession, loadSession } from "../sessions/load-session.js";
 import { arrival } from "../sessions/moves.js";
 import type { OpenHandle, OwnedSession } from "../sessions/sessions.js";
 import { checkGuid, checkTakesSessions, isClientOf, onceReleased } from "./attach.js";
-import { needFeature, position } from "./call.js";
+import { position } from "./call.js";
 import { reconnectCommand, reconnected } from "./reconnect.js";
 
 /** A resumed session, and the results for the handles that were requested with it, in order. */
@@ -55,11 +55,8 @@ export async function resumeSession(
   const cameMs = core.options.runtime.clock.monotonicMs();
   const id = context.sessionId ?? 0;
   const byId = peer.resumesById === true;
-  if (byId) needFeature(core, "posix", "POSIX sessions");
-  if (peer.oneLock) needFeature(core, "namedLocks", "the Locks service");
   const known =
-    core.sessions.get(id) ??
-    (byId || peer.oneLock ? undefined : await arrival(core, id, lostOwner || silentUs > 0));
+    core.sessions.get(id) ?? (byId ? undefined : await arrival(core, id, lostOwner || silentUs > 0));
   // A caller that only knows the number of a session is rejected by the state, and its client notices nothing of it.
   // So is a late resume.
   const isCurrent = known !== undefined && !isLateResume(known.record, round, core.node);
@@ -71,9 +68,8 @@ export async function resumeSession(
   const connect: v1.IConnectSession = {
     sessionId: id,
     ...(byId ? { byId } : { clientGuid: checkGuid(context.clientGuid, "client guid") }),
-    ...(typeof connectedBy === "number" && core.has("posix") ? { connectedBy } : {}),
-    ...(round > 0 && core.has("lateAttaches") ? { round: position(round, "round") } : {}),
-    ...(peer.oneLock ? { oneLock: true } : {}),
+    ...(typeof connectedBy === "number" ? { connectedBy } : {}),
+    ...(round > 0 ? { round: position(round, "round") } : {}),
     principal: peer.principal,
     resumeToken: context.resumeToken ?? null,
     node: core.node,

@@ -5,7 +5,6 @@ import {
   Part,
   ACCESS_PARTS,
   ALL_PARTS,
-  SACL_PARTS,
   selectParts,
 } from "../../acl/descriptor.js";
 import { partsGiven } from "../../acl/inheritance.js";
@@ -17,7 +16,7 @@ import type { NodeCore } from "../core.js";
 import { aclsIn, aclsOn, modesIn, permissionsOn } from "../authorize.js";
 import type { Resolved } from "../resolution.js";
 import type { OpenHandle } from "../sessions/sessions.js";
-import { type Call, needFeature, type Reply } from "./call.js";
+import type { Call, Reply } from "./call.js";
 import { effectCall, throughHandle } from "./effect.js";
 import { hasFirstAttempt } from "./outcome.js";
 import { fileOfStream } from "../../wire/paths.js";
@@ -82,7 +81,6 @@ export async function setSecurity(
   if (parts & (Part.DACL | Part.ATTRIBUTE)) needAccess(handle, "setDacl");
   if (parts & (Part.OWNER | Part.GROUP | Part.LABEL)) needAccess(handle, "setOwner");
   if (parts & (Part.SACL | Part.SCOPE)) needAccess(handle, "setAuditList");
-  if (parts & SACL_PARTS) needFeature(core, "auditLists", "audit lists and labels");
   if (parts === 0) return { done: {} };
   if (hasModes) {
     if ((parts & ACCESS_PARTS) === 0)

@@ -8,7 +8,7 @@ import type { NodeCore } from "../core.js";
 import { closeDirectories } from "../resolve.js";
 import { rejectWhileFrozen } from "../sessions/release.js";
 import { type Call, rejectCommand, rejectWhileEnding, type Reply } from "./call.js";
-import { otherCopiesOf, slotOf, storedResponse, useUp } from "./outcome.js";
+import { otherCopiesOf, slotOf, storedResponse } from "./outcome.js";
 
 export async function serve(
   core: NodeCore,
@@ -61,9 +61,8 @@ async function decide(core: NodeCore, call: Call, error: HoldfastError): Promise
   if (isRetry) throw error;
   core.assertOwner(session);
   const staysFree = leavesIdFree(call, error);
-  if (!staysFree && (await storeRejection(core, call, request, error))) throw error;
-  // Below cluster version 13 the id of a call that was set back cannot be used up.
-  const mayBeDoneYet = (!staysFree && core.has("usedUpIds")) || otherCopiesOf(call, request).length > 0;
+  if (!staysFree && (await storeRejection(core, call, error))) throw error;
+  const mayBeDoneYet = !staysFree || otherCopiesOf(call, request).length > 0;
   const slot = await slotOf(core, call, request);
   if (slot.result === null) throw mayBeDoneYet ? undecided(IN_FLIGHT) : error;
   // The replay of an open has to resume its handle, which needs space. Until then the handle would not protect its file.
@@ -85,13 +84,7 @@ function leavesIdFree({ session, replay }: Call, { code }: HoldfastError): boole
 }
 
 /** True if no copy of the call has used the request id, and none can from now on. */
-async function storeRejection(
-  core: NodeCore,
-  call: Call,
-  request: v1.IRequestId,
-  error: HoldfastError,
-): Promise<boolean> {
-  if (!core.has("storedRejections")) return useUp(core, call, request);
+async function storeRejection(core: NodeCore, call: Call, error: HoldfastError): Promise<boolean> {
   const result = await core.options.coordinator.execute(rejectCommand(call, error), call.deadlineMs);
   if (result.error && result.error.code !== ErrorCode.NO_CHANGE) throw HoldfastError.fromDetail(result.error);
   return !result.error;

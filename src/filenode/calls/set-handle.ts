@@ -6,7 +6,7 @@ import { limits } from "../../wire/limits.js";
 import { asksWriteThrough, OpenMode } from "../../wire/open-mode.js";
 import type { NodeCore } from "../core.js";
 import type { OpenHandle } from "../sessions/sessions.js";
-import { type Call, executeToEnd, handleOf, needFeature, onHandle, type Reply } from "./call.js";
+import { type Call, executeToEnd, handleOf, onHandle, type Reply } from "./call.js";
 import { flush } from "./io.js";
 
 /** Idempotent. */
@@ -18,10 +18,8 @@ export function setHandleCall(core: NodeCore, call: Call, request: v1.ISetHandle
       ErrorCode.INVALID_PARAMETER,
       `a handle is kept for at most ${limits.handleTimeoutMsMax} ms, not ${resilientMs}`,
     );
-  if (resilientMs > 0) needFeature(core, "handleChanges", "handles that become resilient");
   const change = async (): Promise<Reply> => {
     if (resilientMs > 0 || asksWriteThrough(request.mode)) await beginWriteThrough(core, handle);
-    if (!core.has("handleChanges")) return { done: {} };
     if (resilientMs > 0) handle.commitState.endSole();
     const useHandle = {
       fence: call.session.fence(),

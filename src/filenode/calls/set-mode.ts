@@ -68,7 +68,7 @@ function setLabels(
     kind: v1.EffectKind.EFFECT_SET_ATTRIBUTES,
     ...throughHandle(handle),
     description: v1.SetInfoRequest.encode(asked).finish(),
-    posixAttributes: encodedChange(core, {}),
+    posixAttributes: encodedChange({}),
     labels: v1.PosixAttributes.encode({ mode: mode ?? null, uid: uid ?? null, gid: gid ?? null }).finish(),
   }));
 }

@@ -110,7 +110,7 @@ const POLICY: { readonly [O in keyof Operations]: (core: NodeCore, subject: Oper
   },
 
   reclaim(core, { session, replay, request }) {
-    const delegates = core.options.delegateAfter !== undefined && core.has("delegatedReclaims");
+    const delegates = core.options.delegateAfter !== undefined;
     const isFirst = !replay && !session.handles.has(idKey(request.handleId));
     const mayBeLocal = delegates && isFirst && request.unrecorded && request.persistent;
     return mayBeLocal && core.deferred.hasCapacity(session.id, true) ? "local" : "await";

@@ -8,8 +8,8 @@ import { type EffectOutcome, outcomeClassOf } from "./outcome.js";
 const { EFFECT_MKDIR, EFFECT_SYMLINK, EFFECT_MKNOD } = v1.EffectKind;
 const DESCRIBED: ReadonlySet<v1.EffectKind> = new Set([EFFECT_MKDIR, EFFECT_SYMLINK, EFFECT_MKNOD]);
 
-export function isDescribed(core: NodeCore, { posix, kind }: v1.IEffectRecord): boolean {
-  return !!posix && DESCRIBED.has(kind ?? 0) && core.has("describedOutcomes");
+export function isDescribed({ posix, kind }: v1.IEffectRecord): boolean {
+  return !!posix && DESCRIBED.has(kind ?? 0);
 }
 
 /**

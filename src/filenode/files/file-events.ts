@@ -4,7 +4,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
 import { descriptor } from "./handles.js";
-import { leaseIdOf, type OpenFile } from "./open-file.js";
+import type { OpenFile } from "./open-file.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 
 /** Delay before a failed stat is retried. */
@@ -85,26 +85,12 @@ async function sizeLeft(core: NodeCore, file: OpenFile<OpenHandle>, from: number
 }
 
 /** A client may cache the file from now on: the next write asks for its lease to be broken. */
-export function leaseGranted(core: NodeCore, { handle, sessionId }: v1.IEvent): void {
+export function leaseGranted(core: NodeCore, { handle }: v1.IEvent): void {
   if (!handle?.leaseKey?.length) return;
   const { files } = core;
   const file = files.find(handle.share ?? "", handle.fileId ?? "");
   file?.leaseGranted(handle);
-  if (file && !core.has("leaseBarriers") && !core.sessions.has(sessionId ?? 0))
-    breakIfWritten(core, file, handle);
   if (!handle.directory) return;
   for (const listed of files.unlisted) listed.leaseGranted(handle);
   files.unlisted.clear();
-}
-
-/** A cluster of an older version grants a lease without asking this node, so any write here may have come after it. */
-function breakIfWritten(core: NodeCore, file: OpenFile<OpenHandle>, leased: v1.IHandleRecord): void {
-  const writer = [...file.writers].find(({ record }) => leaseIdOf(record) !== leaseIdOf(leased));
-  if (writer === undefined) return;
-  const breakLeases = {
-    fence: writer.session.fence(),
-    handleId: writer.record.id ?? null,
-    operation: "write",
-  };
-  void core.options.coordinator.execute({ breakLeases });
 }

@@ -16,7 +16,7 @@ interface RunningIo {
 type Leased = Pick<v1.IHandleRecord, "clientGuid" | "leaseKey">;
 
 /** Two clients may choose the same key (semantics.md F3). Empty: the handle has no lease. */
-export function leaseIdOf({ clientGuid, leaseKey }: Leased): string {
+function leaseIdOf({ clientGuid, leaseKey }: Leased): string {
   return leaseKey?.length ? idKey(clientGuid) + idKey(leaseKey) : "";
 }
 

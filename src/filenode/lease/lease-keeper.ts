@@ -304,8 +304,7 @@ export class LeaseKeeper implements NodeLease {
     this.voters = voters;
   }
 
-  // No majority will grant this incarnation a lease again: its sessions have moved or soon will. Below cluster
-  // version 12 nothing clears a minority's revocation, so a node that needs that grant has to register again too.
+  // No majority will grant this incarnation a lease again: its sessions have moved or soon will.
   private renew(): void {
     this.renewing = true;
     for (const canary of this.canaries) canary.retest();

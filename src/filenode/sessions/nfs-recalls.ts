@@ -1,6 +1,5 @@
 import type { CoordinatorClient } from "../../coordinator/api.js";
 import type { NodeLease, Runtime, Timer } from "../../runtime/api.js";
-import type { Feature } from "../../state/versions.js";
 import { type Condition, condition } from "../../wire/conditions.js";
 import type { v1 } from "../../wire/index.js";
 import type { NfsDelegation } from "../../wire/lease-state.js";
@@ -23,7 +22,6 @@ interface Core {
     readonly coordinator: CoordinatorClient;
     readonly nfsDelegationsOf?: (sessionId: number) => Iterable<NfsDelegation>;
   };
-  has(feature: Feature): boolean;
 }
 
 interface Call {
@@ -126,7 +124,7 @@ export class NfsRecalls {
       this.revoke({ sessionId: session.id, handleId, text: "its client did not return it" });
     }
     if (overdue.length > 0) this.logRevoked(session, overdue);
-    if (recalls.length > 0 && core.has("nfsRecalls"))
+    if (recalls.length > 0)
       void core.options.coordinator.execute({ noteRecalls: { fence: session.fence(), recalls } });
   }
 

@@ -15,9 +15,9 @@ import { ShareRoot } from "../../vfs/share-gate.js";
 import { ThreadBudget, threadsForShares } from "../../vfs/thread-budget.js";
 import type { Replica } from "../../replica/api.js";
 import type { Runtime } from "../../runtime/index.js";
-import { supports } from "../../state/index.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
+import { isServable } from "../../wire/oldest-version.js";
 import type { NodeConfig } from "../config.js";
 import type { NodeFence } from "../node-fence.js";
 import { NODE_EXIT, NodeExitError } from "../../runtime/exit-codes.js";
@@ -55,7 +55,8 @@ export function monitorFactory(parts: ShareParts): (share: Share) => ShareMonito
   const newId = () => Buffer.from(runtime.random.bytes(16)).toString("hex");
   const budget = new ThreadBudget(threadsForShares(process.env["UV_THREADPOOL_SIZE"]));
   const groups = new MountGroups();
-  const isPortable = () => supports(replica.state.cluster(), "portableTrees");
+  // Until then, nodes of an older release may serve the tree beside this one, which must leave it as they know it.
+  const mayChangeTree = () => isServable(replica.state.cluster());
   Object.assign(parts.labels, protectionLabels(parts.rights.sharesInFile));
   const roots = new Map<string, ShareRoot>();
   return (share) => {
@@ -78,15 +79,10 @@ export function monitorFactory(parts: ShareParts): (share: Share) => ShareMonito
       runtime,
       async open() {
         if (current().path === path) opened = current();
-        const vfs = await openShare(
-          opened,
-          runtime.random,
-          (error) => {
-            const exit = () => parts.fatal(shareFailure(name, path, error));
-            void (parts.fence ? parts.fence.syncFailed(name, exit) : exit());
-          },
-          isPortable,
-        );
+        const vfs = await openShare(opened, runtime.random, (error) => {
+          const exit = () => parts.fatal(shareFailure(name, path, error));
+          void (parts.fence ? parts.fence.syncFailed(name, exit) : exit());
+        });
         try {
           await parts.opened?.(name, path);
         } catch (error) {
@@ -122,8 +118,7 @@ export function monitorFactory(parts: ShareParts): (share: Share) => ShareMonito
       contentRejection: async () => (await parts.located?.(opened)) || sambaAclRejection(path, current()),
       protectionDoubt: async () => (await parts.protectionDoubt?.(name)) ?? "",
       markTree() {
-        // A node of an earlier release would turn the setting off, and leave the mark behind.
-        if (!isPortable()) return null;
+        if (!mayChangeTree()) return null;
         const settings = current();
         const protection = protectionOf(settings);
         if (protection === null) return Promise.resolve();
@@ -133,8 +128,7 @@ export function monitorFactory(parts: ShareParts): (share: Share) => ShareMonito
         );
       },
       async updateTree(vfs, isStopped) {
-        // A node of an earlier release would rename a link, and leave its record behind.
-        if (!isPortable() || isStopped()) return false;
+        if (!mayChangeTree() || isStopped()) return false;
         migrateOwners(vfs, isStopped).then(
           (files) =>
             files > 0 &&

@@ -1,3 +1,4 @@
+import { hash } from "node:crypto";
 import { constants } from "node:fs";
 import { access, stat } from "node:fs/promises";
 import { resolve } from "node:path";
@@ -8,7 +9,6 @@ import type { Replica } from "../../replica/api.js";
 import type { Clock } from "../../runtime/api.js";
 import { isWithin } from "../../runtime/is-within.js";
 import { realPathOf } from "../../runtime/real-path.js";
-import { supports } from "../../state/index.js";
 import { markTree, protectionDoubt, protectionOf } from "../../vfs/shares/protection.js";
 import { sambaAclRejection } from "../../vfs/shares/samba-acls.js";
 import { snapshotPattern } from "../../vfs/snapshot-pattern.js";
@@ -30,6 +30,7 @@ import {
   differences,
   REMOVED,
   type Share,
+  sharesDigest,
   snapshotsRejection,
 } from "./share-catalog.js";
 import { handlesIn, shareHarms } from "./share-harms.js";
@@ -55,8 +56,6 @@ export interface SharesAdminParts {
   readonly timeoutMs: number;
 }
 
-/** A member of an older release rejects a definition with one of these fields, and would stop serving the share. */
-const NEWER_FIELDS = ["networks", "encrypt", "hidden", "acceptOverlap", "offlineFiles", "nfs"] as const;
 /** All definitions are in one record of the state, which each change writes whole. */
 export const DEFINITIONS_BYTES_MAX = 512 * 1024;
 const SEE_FIELDS = "see shares in docs/reference/configuration.md";
@@ -85,6 +84,7 @@ class SharesAdmin {
     const shares = this.all.map((share) => ({
       name: share.name,
       settings: JSON.stringify(share),
+      version: this.versionOf(share.name),
       inCluster: this.definitionOf(share.name) !== "",
       inFile: this.inFile(share.name) !== undefined,
       nodes: up.flatMap((node) => (node.shares.includes(share.name) ? [node.name] : [])),
@@ -98,25 +98,14 @@ class SharesAdmin {
     const deadlineMs = this.deadlineMs();
     await replica.readBarrier(deadlineMs);
     const name = (request.name ?? "").normalize("NFC");
+    if (request.ifVersion && request.ifVersion !== this.versionOf(name))
+      throw notNow(`share ${name} was changed meanwhile`, "holdfast shares list");
     if (request.action === "reset") return this.reset(name, request, deadlineMs);
     if (request.action === "accept") return this.accept(name, !!request.checkOnly);
     const replaces = this.definitionOf(name);
     const isNew = request.action === "add";
     const definition = this.changed(name, request);
     const share = definition === REMOVED ? undefined : this.checked(name, definition);
-    const newer = NEWER_FIELDS.find((field) => share?.[field] !== undefined);
-    if (newer !== undefined && !supports(replica.state.cluster(), "shareExposure"))
-      throw notNow(`share ${name}: some nodes are too old for the setting ${newer}`, "holdfast upgrade");
-    if (
-      share?.nfs?.some((each) => "readOnly" in each) &&
-      !supports(replica.state.cluster(), "readOnlyExports")
-    )
-      throw notNow(`share ${name}: some nodes are too old for read-only exports`, "holdfast upgrade");
-    const usesModes = share?.modes !== undefined || share?.nfs?.some((each) => "secure" in each);
-    if (usesModes && !supports(replica.state.cluster(), "modes"))
-      throw notNow(`share ${name}: some nodes are too old for modes and secure exports`, "holdfast upgrade");
-    if (share?.newFileMode !== undefined && !supports(replica.state.cluster(), "newFileModes"))
-      throw notNow(`share ${name}: some nodes are too old for the setting newFileMode`, "holdfast upgrade");
     const warnings =
       share === undefined
         ? []
@@ -174,9 +163,7 @@ class SharesAdmin {
   }
 
   private mark(share: Pick<Share, "path" | "modes" | "acls">): Promise<void> {
-    const { replica, config } = this.parts;
-    const protection = supports(replica.state.cluster(), "portableTrees") ? protectionOf(share) : null;
-    return markTree(share.path, protection, { name: `admin@${config.name}` });
+    return markTree(share.path, protectionOf(share), { name: `admin@${this.parts.config.name}` });
   }
 
   /** Drops the cluster's definition, so that the share is again what the configuration files say. */
@@ -185,12 +172,7 @@ class SharesAdmin {
     request: v1.IChangeShareRequest,
     deadlineMs: number,
   ): Promise<v1.IChangeShareReply> {
-    const { replica, config, rights } = this.parts;
-    if (!supports(replica.state.cluster(), "shareResets"))
-      throw notNow(
-        "some nodes are too old to give a share back to the configuration file",
-        "holdfast upgrade",
-      );
+    const { config, rights } = this.parts;
     const [share, replaces] = [this.inFile(name), this.definitionOf(name)];
     if (share === undefined)
       throw invalid(
@@ -274,7 +256,7 @@ class SharesAdmin {
 
   /** The definition that a request leaves. */
   private changed(name: string, { action, settings }: v1.IChangeShareRequest): string {
-    const { replica, config } = this.parts;
+    const { config } = this.parts;
     const shares = this.all;
     const given = this.given(name, settings ?? "");
     const before = this.definitionOf(name);
@@ -318,7 +300,7 @@ class SharesAdmin {
           ? `remove the share, and add it with --set ${fixed}=...`
           : `set it in the configuration file${isDefined ? `, run holdfast shares reset ${quoted(name)},` : ""} and restart the nodes`,
       );
-    if (isAdded || !supports(replica.state.cluster(), "shareResets")) return textOf({ ...stored, ...given });
+    if (isAdded) return textOf({ ...stored, ...given });
     const changed = new Set([...((stored[CHANGED] ?? []) as string[]), ...Object.keys(given)]);
     return textOf({ ...stored, ...given, [CHANGED]: [...changed] });
   }
@@ -424,6 +406,13 @@ class SharesAdmin {
   private get all(): Share[] {
     const { shares, withheld } = this.parts.rights.catalog;
     return [...shares, ...withheld.map(({ share }) => share)];
+  }
+
+  /** The log rejects a change whose definition is no longer the one that it replaces, so the check of a version holds until then. */
+  private versionOf(name: string): string {
+    const definition = this.definitionOf(name);
+    if (definition !== "") return hash("sha256", definition).slice(0, 16);
+    return sharesDigest(this.all.filter((share) => share.name === name));
   }
 
   private definitionOf(name: string): string {

@@ -1,5 +1,4 @@
 import type { Replica } from "../../replica/api.js";
-import { supports } from "../../state/index.js";
 import { parseAddress } from "../../wire/address.js";
 import type { v1 } from "../../wire/index.js";
 import type { AddressHost } from "./host.js";
@@ -46,8 +45,6 @@ export class ClientNetwork {
 
   async round(): Promise<void> {
     const { node, address, replica, host } = this.parts;
-    // An older program ends the link at a frame that it does not know.
-    if (!supports(replica.state.cluster(), "peerReports")) return;
     this.rounds++;
     const others = [...replica.state.members()].filter(({ name }) => name !== node);
     const peers = others.flatMap(({ name, raftId, grpcAddress }) => {

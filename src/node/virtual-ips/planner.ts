@@ -1,6 +1,5 @@
 import type { Replica } from "../../replica/api.js";
 import type { Clock } from "../../runtime/api.js";
-import { supports } from "../../state/index.js";
 import { unknownName } from "../../wire/ambiguous.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
@@ -36,7 +35,6 @@ export class AddressPlanner {
   /** A proposal that fails is made again by the next call. */
   async review(): Promise<void> {
     const { replica } = this;
-    if (!supports(replica.state.cluster(), "virtualIpPlan")) return;
     const plan = this.plan();
     const balancing = plan.balance();
     const nowMs = this.clock.monotonicMs();
@@ -58,10 +56,6 @@ export class AddressPlanner {
   async move(request: v1.IMoveAddressesRequest, deadlineMs: number): Promise<v1.IMoveAddressesReply> {
     const { replica } = this;
     await replica.readBarrier(deadlineMs);
-    if (!supports(replica.state.cluster(), "virtualIpPlan"))
-      throw new HoldfastError(ErrorCode.NOT_SUPPORTED, "a member runs a version that cannot move addresses", {
-        next: "holdfast status -o wide shows which; upgrade it",
-      });
     const plan = this.plan();
     if (plan.addresses.length === 0)
       throw new HoldfastError(

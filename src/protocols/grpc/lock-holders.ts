@@ -1,46 +1,43 @@
 // The Locks service. No node keeps anything of a holder between its calls.
 
+import type { FileNode, PeerInfo } from "../../filenode/api.js";
+import type { Runtime } from "../../runtime/api.js";
 import { within } from "../../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { retryable } from "../../wire/grpc-errors.js";
 import type { v1 } from "../../wire/index.js";
 import { LockObservation } from "../../wire/lock-observation.js";
-import { type LockChannel, parseLockName, validMsOf, VALUES_NEED_14 } from "../../wire/named-locks.js";
-import * as onFiles from "./lock-file-holders.js";
-import type { HolderCall } from "./lock-file-holders.js";
+import { type LockChannel, parseLockName, validMsOf } from "../../wire/named-locks.js";
 
-export type { HolderCall };
+/** A call of the Locks service. */
+export interface HolderCall {
+  readonly node: FileNode;
+  readonly peer: PeerInfo;
+  /** Aborts when the caller has gone. */
+  readonly signal: AbortSignal;
+  readonly runtime: Pick<Runtime, "clock" | "scheduler">;
+}
 
 /** A node renews a waiter at least this often, and so notices that it has no leader. */
 const WAITER_RENEWAL_MS_MAX = 2_000;
 const RENEWALS_PER_TIMEOUT = 3;
 
-export async function acquire(call: HolderCall, request: v1.IAcquireRequest): Promise<v1.IAcquireReply> {
-  // A node that lags behind the log must not reject a value for a version that the cluster has left.
-  if (request.value && usesLockFile(call, request)) await call.node.locks.readBarrier().catch(asUnavailable);
-  if (usesLockFile(call, request)) {
-    if (request.value) throw HoldfastError.fromDetail(VALUES_NEED_14);
-    try {
-      return await onFiles.acquire(call, request);
-    } catch (thrown) {
-      // The cluster has reached version 14 meanwhile.
-      if (HoldfastError.from(thrown).code !== ErrorCode.NOT_SUPPORTED) throw thrown;
-    }
-  }
+/** `onWait` is called before it waits for another holder, and may throw to prevent that. */
+export async function acquire(
+  call: HolderCall,
+  request: v1.IAcquireRequest,
+  onWait?: () => void,
+): Promise<v1.IAcquireReply> {
   const waiter = new Waiter(call, request);
   try {
-    return { token: await waiter.token().catch(asUnavailable) };
+    return { token: await waiter.token(onWait).catch(asUnavailable) };
   } finally {
     waiter.close();
   }
 }
 
 export async function renew(call: HolderCall, request: v1.IRenewRequest): Promise<v1.IRenewReply> {
-  if (usesLockFile(call, request)) {
-    const renewed = await onFiles.renew(call, request);
-    if (renewed !== null) return renewed;
-    // A node that lagged behind the log has caught up by now.
-    if (usesLockFile(call, request)) throw notHeld(request);
-  }
+  parseLockName(request.name ?? "");
   const [status] = await onChannel(call, (channel) => channel.renew([request]));
   if (status?.expiring)
     throw new HoldfastError(ErrorCode.NOT_READY, `lock ${request.name} is about to expire`);
@@ -52,8 +49,8 @@ export async function renew(call: HolderCall, request: v1.IRenewRequest): Promis
 }
 
 export async function release(call: HolderCall, request: v1.IReleaseRequest): Promise<v1.IReleaseReply> {
-  if (usesLockFile(call, request)) await onFiles.release(call, request);
-  if (!usesLockFile(call, request)) await onChannel(call, (channel) => channel.release(request));
+  parseLockName(request.name ?? "");
+  await onChannel(call, (channel) => channel.release(request));
   return {};
 }
 
@@ -73,11 +70,6 @@ export async function* observe(
   }
 }
 
-function usesLockFile({ node, peer }: HolderCall, holder: v1.ILockHolder): boolean {
-  parseLockName(holder.name ?? "");
-  return node.locks.usesLockFile(peer.principal, holder);
-}
-
 function notHeld({ name }: v1.IRenewRequest): HoldfastError {
   return new HoldfastError(ErrorCode.UNKNOWN_HANDLE, `this holder does not have lock ${name}`, {
     next: "stop, and acquire it again as a new holder",
@@ -91,11 +83,8 @@ function onChannel<T>({ node, peer }: HolderCall, work: (channel: LockChannel) =
     .finally(() => channel.close());
 }
 
-/** gRPC's own retry covers UNAVAILABLE alone. */
 function asUnavailable(thrown: unknown): never {
-  const { code, message, extras } = HoldfastError.from(thrown);
-  const passes = code === ErrorCode.OVERLOADED || code === ErrorCode.DEADLINE_EXCEEDED;
-  throw passes ? new HoldfastError(ErrorCode.NOT_READY, message, extras) : thrown;
+  throw retryable(thrown);
 }
 
 /** One Acquire. While it waits, this node renews its claim. */
@@ -115,7 +104,7 @@ class Waiter {
     });
   }
 
-  async token(): Promise<number> {
+  async token(onWait?: () => void): Promise<number> {
     const { clock } = this.call.runtime;
     const { name = null, holder = null, timeoutMs = null, shared = null, waitMs } = this.request;
     const { value = null, endDigest = null } = this.request;
@@ -125,6 +114,7 @@ class Waiter {
       const waits = clock.monotonicMs() < untilMs;
       this.notice = null;
       const status = await this.channel.acquire({ name, holder, timeoutMs, shared, value, endDigest, waits });
+      if (status.waits) onWait?.();
       const token = status.waits ? await this.inQueue(status.timeoutMs ?? 0, untilMs) : status.token;
       if (token) return token;
       if (this.call.signal.aborted) throw new HoldfastError(ErrorCode.NOT_READY, "the caller has gone");

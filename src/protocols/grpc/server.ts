@@ -16,6 +16,7 @@ import type { v1 } from "../../wire/index.js";
 import type { FileNode, PeerInfo } from "../../filenode/api.js";
 import { FORWARDED, FORWARDED_FOR, type FileServiceForwarder, ingressOf } from "./forward.js";
 import { acquire, type HolderCall, observe, release, renew } from "./lock-holders.js";
+import { LockStream } from "./lock-stream.js";
 import { serveStream } from "./stream.js";
 import { UnaryCalls } from "../stateless-sessions.js";
 
@@ -123,7 +124,9 @@ export function fileServiceHandlers(parts: FileServiceParts): {
       (request) => ({ [body]: request }),
       (response) => response[reply],
     );
-  const holderCall = (call: ServerUnaryCall<unknown, unknown>): HolderCall => {
+  const holderCall = (
+    call: Parameters<typeof peerOf>[0] & { on(event: "cancelled", listener: () => void): unknown },
+  ): HolderCall => {
     // Its signal is made at the first use, and only a call that waits has one.
     const gone = new AbortController();
     call.on("cancelled", () => gone.abort());
@@ -152,6 +155,8 @@ export function fileServiceHandlers(parts: FileServiceParts): {
     Acquire: ofHolder(acquire),
     Renew: ofHolder(renew),
     Release: ofHolder(release),
+    Stream: (call: ServerDuplexStream<v1.LocksRequest, v1.ILocksReply>) =>
+      void new LockStream(call, holderCall(call)),
     Observe: (call: ServerWritableStream<v1.IObserveRequest, v1.IObserveReply>) =>
       void streamHolders(call).catch((error: unknown) => call.emit("error", toServiceError(error))),
   };

@@ -18,10 +18,6 @@ export interface NfsParts {
   catchesUp(withinMs: number): Promise<boolean>;
   /** See `View.isSoleWriter`. */
   isSoleWriter(use: { share: string; path: string; sessionId: number }, sinceRevision: number): boolean;
-  /** Whether the cluster's version keeps a client's sessions in the log. */
-  keepsClientRecords(): boolean;
-  /** Whether it keeps their back channels and delegations too. */
-  keepsDelegations(): boolean;
   /** This node's copy of the state. It has all that the node has acknowledged. */
   state(): {
     nfsDelegation(handleId: Uint8Array): NfsDelegation | undefined;

@@ -74,7 +74,6 @@ export class SessionTable {
     const to = new XdrWriter().u32(RECORD_FORMAT).u32(this.nextNumber - 1);
     to.u32(this.sessions.length);
     for (const { id, limits } of this.sessions) writeLimits(to.u32(id.number).u32(id.lane), limits);
-    // Below cluster version 12 the record ends here.
     if (!this.sessions.some(({ backChannel }) => backChannel)) return to.since(0);
     for (const { backChannel } of this.sessions) {
       to.bool(backChannel !== undefined);
@@ -99,14 +98,17 @@ export class SessionTable {
     return (this.lastNumber ?? FIRST_SESSION - 1) + 1;
   }
 
-  /** Its retry changes nothing. With all `lanes` taken, the oldest session goes: some clients give one up without destroying it. */
-  create(number: number, agreed: ChannelLimits, lanes: number): Session {
+  /** Its retry changes nothing. With all lanes taken, the oldest session goes: some clients give one up without destroying it. */
+  create(number: number, agreed: ChannelLimits): Session {
     const last = this.sessions.at(-1);
     if (last?.id.number === number && number === this.lastNumber) return last;
     const isInOrder = this.lastNumber === null ? number >= FIRST_SESSION : number === this.nextNumber;
     if (!isInOrder || number > SESSION_NUMBER_MAX) throw new NfsError("SEQ_MISORDERED");
     const taken = this.sessions.map(({ id }) => id.lane);
-    const lane = [...Array(lanes).keys()].find((each) => !taken.includes(each)) ?? taken[0] ?? 0;
+    const lane =
+      [...Array(limits.nfsSessionsPerClientMax).keys()].find((each) => !taken.includes(each)) ??
+      taken[0] ??
+      0;
     return this.add(sessionOf({ clientId: this.clientId, number, lane, slots: agreed.slots }, agreed, 0));
   }
 

@@ -1,3 +1,4 @@
+import type { Metadata } from "@grpc/grpc-js";
 import { type Policy, Subject } from "../../access/subject.js";
 import { RPCS, type Who, whoMay } from "../../access/table.js";
 import type { Runtime } from "../../runtime/api.js";
@@ -12,6 +13,7 @@ import type { Ending, Method } from "./exchange.js";
 interface Call {
   subject?: Subject;
   readonly request?: unknown;
+  readonly metadata: Metadata;
   getPeer(): string;
   emit(event: "error", error: Ending): void;
   once(event: "cancelled", listener: () => void): void;
@@ -28,6 +30,8 @@ export class RpcGuard {
   constructor(
     private readonly policy: Policy,
     private readonly runtime: Pick<Runtime, "log" | "audit">,
+    /** Whether a node's console makes this call. It notes the action itself, under the user who signed in. */
+    private readonly isOfConsole: (call: Call) => boolean = () => false,
   ) {}
 
   serve(path: string, handle: Method["handle"], served: unknown, respond: Respond): void {
@@ -37,9 +41,10 @@ export class RpcGuard {
     const audit = isProbe(method, call.request) ? undefined : this.runtime.audit;
     const subject = new Subject(provenName(call), call.getPeer(), this.policy, audit);
     call.subject = subject;
+    if (subject.proven && !subject.is("peer")) this.policy.sawCertificate?.(subject.proven);
     const rejection = subject.refusal(who, method);
     if (rejection !== null) return this.reject(who, rejection, call, respond);
-    if (who !== "operator") return handle(call, respond);
+    if (who !== "operator" || (respond !== undefined && this.isOfConsole(call))) return handle(call, respond);
     const note = (error?: Ending | null) => audit?.note(entryOf(subject, method, call.request, error));
     if (respond !== undefined)
       return handle(call, (error, reply) => {
@@ -114,6 +119,7 @@ const DETAILS = [
   "draining",
   "drain",
   "force",
+  "now",
   "forMs",
   "reason",
   "requestedBy",

@@ -5,6 +5,7 @@ import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { EventKind } from "../events.js";
 import { idOf, shortHex } from "../ids.js";
+import { mayPassOn } from "../rules/passing.js";
 import { isNfsDelegation } from "../steps/nfs-delegations.js";
 import { onHandleOnce } from "../steps/on-handle.js";
 import { noteChanged } from "../steps/changes.js";
@@ -15,16 +16,17 @@ import { enterHandle, enterSession, unknownHandle } from "../steps/fence.js";
 import { forget, isWanted, NOT_RECLAIMED } from "../steps/forgotten.js";
 import { closeIdentity } from "../steps/identity.js";
 import { outliveHandle, watchDeadline } from "../steps/new-handle.js";
-import { takeAway } from "../steps/named-locks.js";
+import { recallClaim, takeAway } from "../steps/named-locks.js";
 import { mayRun } from "../steps/ownership.js";
 import { openSequenceProblem } from "../steps/posix-opens.js";
 import { releaseSole } from "../steps/sole.js";
 import { moveIfWaiting } from "../steps/takeover.js";
 import { advanceSequence } from "../steps/using.js";
 import type { HandleRow } from "../tables/handle-row.js";
+import type { ClaimRow } from "../tables/named-locks.js";
 import { SessionRow } from "../tables/sessions.js";
 import { fail, failed, type Tx } from "../tx.js";
-import { bytesProblem, reasonProblem } from "../validate.js";
+import { bytesProblem, nowProblem, reasonProblem } from "../validate.js";
 
 /** Who closes it, and why, with the words around them: each of the two is a label. */
 const FORCED_MAX = 3 * limits.labelBytesMax;
@@ -235,13 +237,13 @@ export function expireHandle(tx: Tx, command: Decoded<v1.IExpireHandle>): v1.ICo
  * the client that was let in.
  */
 export function forceClose(tx: Tx, command: Decoded<v1.IForceClose>): v1.ICommandResult {
-  const problem = reasonProblem(command);
+  const problem = tx.has("groundsToPassOn") ? nowProblem(command) : reasonProblem(command);
   if (problem !== null) return problem;
   const id = idOf(command.handleId);
   const by = command.requestedBy ? ` by ${command.requestedBy}` : "";
   const text = `closed${by}${command.reason ? `: ${command.reason}` : ""}`;
   const claim = tx.store.namedLocks.claims.get(id);
-  if (claim !== undefined) return { handle: takeAway(tx, claim, text) };
+  if (claim !== undefined) return closeClaim(tx, claim, text);
   const handle = tx.store.handles.byId.get(id);
   if (handle === undefined) return fail(ErrorCode.UNKNOWN_HANDLE, `no handle ${shortHex(id)} is known`);
   if (!handle.isInPlace || (!handle.isOpen && handle.pendingId === 0))
@@ -261,4 +263,11 @@ export function forceClose(tx: Tx, command: Decoded<v1.IForceClose>): v1.IComman
   }
   closeHandle(tx, handle, "forced", text);
   return { handle: handle.toRecord() };
+}
+
+function closeClaim(tx: Tx, claim: ClaimRow, text: string): v1.ICommandResult {
+  const { token, timeoutMs } = claim.r;
+  if (token === 0 || mayPassOn(tx)) return { handle: takeAway(tx, claim, text) };
+  recallClaim(tx, claim, true, text);
+  return { namedLock: { token, timeoutMs, recalled: true, revoked: true } };
 }

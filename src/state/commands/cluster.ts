@@ -6,14 +6,18 @@ import { EventKind } from "../events.js";
 import { clusterVersionOf } from "../versions.js";
 import { chooseFileIds } from "../steps/file-ids.js";
 import { finishEffect } from "../steps/finishing.js";
+import { beginGrantWait, endGrantWait, endGrantWaitIfOver, grantWaitProblem } from "../steps/grant-wait.js";
+import { addGroup, addGroupsOfServers } from "../steps/groups.js";
+import { byWhom } from "../steps/key-removal.js";
+import { fixDates } from "../steps/history.js";
 import { endKeyTakeover } from "../steps/key-takeover.js";
 import { nodeGone } from "../steps/locking.js";
 import { endTakeover } from "../steps/takeover.js";
 import { nextKeyEpoch, passFormerKeyEpochs, passLostTokens } from "../steps/tokens.js";
 import { FORMAT_VERSION } from "../store.js";
-import { memberRecord, MemberRow } from "../tables/records.js";
+import { memberRecord, MemberRow, type NodeRow } from "../tables/records.js";
 import { fail, type Tx } from "../tx.js";
-import { labelProblem } from "../validate.js";
+import { labelProblem, nowProblem } from "../validate.js";
 
 /** The first command of a cluster: its id, members and shares. Once. */
 export function initCluster(tx: Tx, command: Decoded<v1.IInitCluster>): v1.ICommandResult {
@@ -124,8 +128,12 @@ export function raiseLevel(tx: Tx, command: Decoded<v1.IRaiseLevel>): v1.IComman
   const uid = cluster.r.uid || command.clusterUid;
   if (!isUid(uid)) return fail(ErrorCode.INVALID_ARGUMENT, "the id of a cluster is 32 hexadecimal digits");
   const hadOrderedKeys = tx.has("orderedKeys");
+  const hadGroups = tx.has("groupNames");
+  const isFounding = cluster.r.uid === "" && tx.store.nodes.size === 0;
   cluster.r.uid = uid;
   cluster.r.level = version;
+  if (isFounding && command.wallMs !== 0 && tx.has("datedTokens")) passLostTokens(tx, command.wallMs);
+  if (!hadGroups) addGroupsOfServers(tx);
   if (!hadOrderedKeys && tx.has("orderedKeys")) passFormerKeyEpochs(tx);
   // Programs that know no versions look at this, and refuse to load what they would misread.
   cluster.r.formatVersion = version;
@@ -170,10 +178,16 @@ export function beginAnew(tx: Tx, command: Decoded<v1.IBeginAnew>): v1.ICommandR
     const result = setMember(tx, { member, removed: false });
     if (result.error) return result;
   }
+  addGroupsOfServers(tx);
+  const waits = !command.beside && tx.has("grantWaits");
+  if (waits) beginGrantWait(tx);
   if (command.fromSnapshot) {
     forgetNodes(tx);
     forgetEffects(tx);
-  }
+  } else if (waits)
+    // A server that kept its lease would keep the keys that it got in the lost part of the log.
+    for (const node of tx.store.nodes.values())
+      if (node.r.foreign && node.up) forgetNode(tx, node, "the cluster was recovered");
   if (command.wallMs === 0) r.awaitsDate = command.fromSnapshot && tx.has("orderedKeys");
   else {
     passLostTokens(tx, command.wallMs);
@@ -190,15 +204,7 @@ export function beginAnew(tx: Tx, command: Decoded<v1.IBeginAnew>): v1.ICommandR
 /** Their processes are gone. What they owned waits for the node that registers first, as after the death of all. */
 function forgetNodes(tx: Tx): void {
   const { nodes, sessions, keys } = tx.store;
-  for (const node of nodes.values()) {
-    endTakeover(tx, node);
-    endKeyTakeover(tx, node);
-    node.r.status = v1.NodeStatus.NODE_DOWN;
-    node.r.reason = "of the cluster whose snapshot this was";
-    node.r.changedRevision = tx.revision;
-    tx.store.touch(node);
-    nodeGone(tx, node.r.name, node.r.incarnation);
-  }
+  for (const node of nodes.values()) forgetNode(tx, node, "of the cluster whose snapshot this was");
   for (const session of sessions.byId.values()) {
     session.r.epoch += EPOCHS_PASSED;
     tx.touchSession(session);
@@ -207,6 +213,16 @@ function forgetNodes(tx: Tx): void {
     key.epoch += EPOCHS_PASSED;
     tx.store.touch(key);
   }
+}
+
+function forgetNode(tx: Tx, node: NodeRow, reason: string): void {
+  endTakeover(tx, node);
+  endKeyTakeover(tx, node);
+  node.r.status = v1.NodeStatus.NODE_DOWN;
+  node.r.reason = reason;
+  node.r.changedRevision = tx.revision;
+  tx.store.touch(node);
+  nodeGone(tx, node.r.name, node.r.incarnation);
 }
 
 /**
@@ -223,7 +239,31 @@ function forgetEffects(tx: Tx): void {
 /** Time passes in an idle log. A new leader, and one whose wall clock was set, also says what the date is. */
 export function advanceTime(tx: Tx, command: Decoded<v1.IAdvanceTime>): v1.ICommandResult {
   const wallMs = command.wallMs;
-  if (wallMs > tx.nowMs) tx.store.cluster.r.zeroWallMs = wallMs - tx.nowMs;
+  if (wallMs > tx.nowMs) {
+    if (tx.has("outages")) fixDates(tx, wallMs - tx.nowMs, command.sinceRevision);
+    tx.store.cluster.r.zeroWallMs = wallMs - tx.nowMs;
+  }
   if (wallMs > 0 && tx.store.cluster.r.awaitsDate) passLostTokens(tx, wallMs);
+  endGrantWaitIfOver(tx);
   return {};
+}
+
+/** An operator says that no holder from before a restore or a recovery is left. */
+export function resumeGrants(tx: Tx, command: Decoded<v1.IResumeGrants>): v1.ICommandResult {
+  const { grantWait, awaitsDate } = tx.store.cluster.r;
+  if (grantWait === null) return fail(ErrorCode.NO_CHANGE, "the cluster grants locks and keys already");
+  if (awaitsDate)
+    return fail(ErrorCode.NOT_READY, "the restored cluster has yet to choose its fencing tokens");
+  const problem =
+    nowProblem(command) ??
+    (command.now ? null : grantWaitProblem(tx, "locks", ErrorCode.PRECONDITION_FAILED));
+  if (problem !== null) return problem;
+  endGrantWait(tx, command.now ? `, early${byWhom(command)}: ${command.reason}` : "");
+  return {};
+}
+
+export function noteGroup(tx: Tx, { name }: Decoded<v1.INoteGroup>): v1.ICommandResult {
+  const problem = labelProblem("group", name);
+  if (problem === null) addGroup(tx, name);
+  return problem ?? {};
 }

@@ -4,11 +4,13 @@ import { ErrorCode } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { EventKind } from "../events.js";
+import { mayPassOn } from "../rules/passing.js";
 import { dropEffect } from "../steps/effect-rows.js";
 import { checkNode } from "../steps/fence.js";
+import { askForRemoval, byWhom, isRemovable } from "../steps/key-removal.js";
 import { isOrphaned, keyEvent, removeKey } from "../steps/key-rows.js";
 import { fail, failed, type Tx } from "../tx.js";
-import { labelProblem } from "../validate.js";
+import { labelProblem, nowProblem } from "../validate.js";
 
 /** Records why the owner of an effect could not settle it. The outcome clears that, with the effect. */
 export function reportUnresolved(tx: Tx, command: Decoded<v1.IReportUnresolved>): v1.ICommandResult {
@@ -55,22 +57,25 @@ export function dropIntents(tx: Tx, command: Decoded<v1.IDropIntents>): v1.IComm
   return {};
 }
 
-/** Deletes the keys that are still as the operator has seen them. */
+/** Deletes the keys that are still as the operator has seen them. A living owner is asked to let go first. */
 export function removeKeys(tx: Tx, command: Decoded<v1.IRemoveKeys>): v1.ICommandResult {
-  const problem = labelProblem("requested by", command.requestedBy, true);
+  const asksOwners = tx.has("groundsToPassOn");
+  const problem = asksOwners ? nowProblem(command) : labelProblem("requested by", command.requestedBy, true);
   if (problem !== null) return problem;
   if (command.keys.length > limits.keysPerEntryMax)
     return fail(ErrorCode.LIMIT_EXCEEDED, `one command removes at most ${limits.keysPerEntryMax} keys`);
-  let keys = 0;
+  const how = `${byWhom(command)}${asksOwners && command.reason ? `: ${command.reason}` : ""}`;
+  const takeover = { keys: 0, asked: [] as string[], unaskable: [] as string[] };
   for (const { key: name, epoch, version } of command.keys) {
     const key = tx.store.keys.byName.get(name);
-    if (key?.epoch !== epoch || key.version !== version || tx.store.effects.ofKey(name).length > 0) continue;
-    removeKey(tx, key, EventKind.keyRemoved, `key ${name} is removed${byWhom(command)}`);
-    keys++;
+    if (key?.epoch !== epoch || !isRemovable(tx, key, version)) continue;
+    if (mayPassOn(tx, isOrphaned(tx.store, key))) {
+      removeKey(tx, key, EventKind.keyRemoved, `key ${name} is removed${how}`);
+      takeover.keys++;
+    } else if (tx.store.nodes.get(key.owner)?.r.handsOverKeys) {
+      askForRemoval(tx, key, command.requestedBy);
+      takeover.asked.push(name);
+    } else takeover.unaskable.push(name);
   }
-  return { takeover: { keys } };
-}
-
-function byWhom({ requestedBy }: { readonly requestedBy: string }): string {
-  return requestedBy && ` by ${requestedBy}`;
+  return { takeover };
 }

@@ -7,6 +7,7 @@ import { EventKind } from "../events.js";
 import { own } from "../ids.js";
 import { addEffect } from "../steps/effect-rows.js";
 import { checkNode } from "../steps/fence.js";
+import { outsiderProblem } from "../steps/groups.js";
 import { restartTtl } from "../steps/key-expiry.js";
 import { inOrder, keyFence, overtaken } from "../steps/key-fence.js";
 import { isOrphaned, keyEvent, moveKey, noteSequence, removeKey } from "../steps/key-rows.js";
@@ -39,6 +40,10 @@ export function claimKey(tx: Tx, command: Decoded<v1.IClaimKey>): v1.ICommandRes
   const row = tx.store.keys.byName.get(key);
   const claimant = tx.store.nodes.get(node) as NodeRow;
   const owner = tx.store.nodes.get(row?.owner ?? node) ?? claimant;
+  // A key that the claimant's group had before its name was another group's stays with it.
+  const isOwn = row !== undefined && groupOf(owner.r) === groupOf(claimant.r);
+  const closed = command.outsider && !isOwn ? outsiderProblem(tx, key) : null;
+  if (closed !== null) return closed;
   if (tx.has("orderedKeys") && command.deniedGroups.includes(groupOf(owner.r)))
     return fail(ErrorCode.PERMISSION_DENIED, `resume key "${key}" is of a group that ${node} is not in`);
   const latest = claimant.r.keySequence;
@@ -51,7 +56,7 @@ export function claimKey(tx: Tx, command: Decoded<v1.IClaimKey>): v1.ICommandRes
     return inOrder(tx, row, command, owned, owned);
   // The key that would remember this server's later commands is gone, or another's.
   if (command.sequence !== 0 && command.sequence <= latest) return overtaken(key, command.sequence, latest);
-  const elsewhere = drainedTo(tx, claimant, key, row);
+  const elsewhere = command.despiteDrain && tx.has("passingKeys") ? null : drainedTo(tx, claimant, key, row);
   if (elsewhere !== null) return elsewhere;
   if (row === undefined) return create(tx, command, key);
   const orphaned = isOrphaned(tx.store, row);
@@ -85,6 +90,10 @@ function granted(
   { ttlMs, renews, intent, sequence }: Decoded<v1.IClaimKey>,
 ): v1.ICommandResult {
   if (!tx.has("keyLifetimes")) return { key: row.toRecord() };
+  if (ttlMs !== 0 && row.provisional) {
+    row.provisional = false;
+    tx.store.touch(row);
+  }
   if (renews || (ttlMs !== 0 && ttlMs !== row.ttlMs)) {
     row.ttlMs = ttlMs || row.ttlMs;
     restartTtl(tx, row);
@@ -120,14 +129,19 @@ function recall(tx: Tx, row: KeyRow, owner: NodeRow, claimant: NodeRow): v1.ICom
   });
 }
 
-/** A draining server gets no further keys while another can serve them: the client is sent there. */
+/** A server that drains or leaves gets no further keys while another can serve them: the client is sent there. */
 function drainedTo(tx: Tx, claimant: NodeRow, key: string, row: KeyRow | undefined): Problem {
-  if (!claimant.r.draining || !tx.has("orderedKeys") || (row && !isOrphaned(tx.store, row))) return null;
+  const { draining, leaving } = claimant.r;
+  if (!(draining || leaving) || !tx.has("orderedKeys") || (row && !isOrphaned(tx.store, row))) return null;
   const peer = placeText(keyCandidates(tx.store, claimant), key);
   if (peer === null) return null;
-  return fail(ErrorCode.NOT_OWNER, `${claimant.r.name} is draining; ${peer.r.name} takes new resume keys`, {
-    owner: tx.store.address(peer.r.name),
-  });
+  return fail(
+    ErrorCode.NOT_OWNER,
+    `${claimant.r.name} is ${draining ? "draining" : "leaving"}; ${peer.r.name} takes new resume keys`,
+    {
+      owner: tx.store.address(peer.r.name),
+    },
+  );
 }
 
 function create(tx: Tx, command: Decoded<v1.IClaimKey>, key: string): v1.ICommandResult {
@@ -148,6 +162,12 @@ function create(tx: Tx, command: Decoded<v1.IClaimKey>, key: string): v1.IComman
   row.version = 1;
   row.timeoutMs = command.timeoutMs;
   row.changedRevision = tx.revision;
+  if (tx.has("passingKeys")) {
+    row.oneRequest = command.oneRequest;
+    row.provisional = command.idleMs !== 0 && row.state.length === 0;
+    if (row.provisional) row.ttlMs = command.idleMs;
+    restartTtl(tx, row);
+  }
   tx.store.keys.add(row);
   tx.store.touch(row);
   tx.emit(EventKind.keyClaimed, "", `key ${key} claimed by ${row.owner}`, keyEvent(tx, row));
@@ -180,6 +200,10 @@ function store(tx: Tx, row: KeyRow, command: Decoded<v1.IStoreKey>): v1.ICommand
     );
   row.state = own(command.state);
   row.version++;
+  if (row.provisional) {
+    row.provisional = false;
+    row.ttlMs = row.expiresMs = 0;
+  }
   row.changedRevision = tx.revision;
   tx.store.touch(row);
   restartTtl(tx, row);

@@ -12,6 +12,7 @@ import {
   supersedeParked,
   unlock,
 } from "../steps/locking.js";
+import { grantWaitProblem } from "../steps/grant-wait.js";
 import { lockFileProblem } from "../steps/lock-files.js";
 import { onHandleOnce } from "../steps/on-handle.js";
 import { finishPending } from "../steps/parking.js";
@@ -50,6 +51,8 @@ function lockOnce(
   if (checkLockSequence(tx, handle, command)) return lockResult(tx, handle, command, true);
   const outdated = lockFileProblem(tx, handle, elements);
   if (outdated !== null) return outdated;
+  const early = handle.locksOnly && !elements[0]?.unlock ? grantWaitProblem(tx, "locks") : null;
+  if (early !== null) return early;
   supersedeParked(tx, handle, command);
   if (elements[0]?.unlock) return unlock(tx, handle, command);
   return attemptLock(tx, { session, handle, command, digest, parked: null });

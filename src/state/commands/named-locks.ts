@@ -5,13 +5,16 @@ import { limits } from "../../wire/limits.js";
 import { sameBytes } from "../../wire/same-bytes.js";
 import { EventKind } from "../events.js";
 import { EMPTY, idOf } from "../ids.js";
+import { grantWaitProblem } from "../steps/grant-wait.js";
+import { outsiderProblem } from "../steps/groups.js";
 import {
+  formerLockShare,
   grantNext,
   hasNoFiles,
+  recallClaim,
   rememberEnd,
   removeClaim,
   takeAway,
-  tellOperators,
   tellWaiter,
   touchClaim,
 } from "../steps/named-locks.js";
@@ -24,7 +27,10 @@ import { guidProblem, printable, type Problem, reasonProblem, shareProblem } fro
 export function acquireLock(tx: Tx, command: Decoded<v1.IAcquireLock>): v1.ICommandResult {
   const asked = orEmpty(command.claim, v1.LockClaimRecord);
   const { namedLocks } = tx.store;
-  const problem = versionProblem(tx) ?? guidProblem("holder id", asked.id);
+  const problem =
+    versionProblem(tx) ??
+    guidProblem("holder id", asked.id) ??
+    (command.outsider ? outsiderProblem(tx, asked.name) : null);
   if (problem !== null) return problem;
   const id = idOf(asked.id);
   const known = namedLocks.claims.get(id);
@@ -55,9 +61,12 @@ export function acquireLock(tx: Tx, command: Decoded<v1.IAcquireLock>): v1.IComm
   if (r.token !== 0 || command.waits)
     return { namedLock: { token: r.token, timeoutMs: r.timeoutMs, waits: r.token === 0 } };
   removeClaim(tx, claim);
-  return fail(ErrorCode.LOCK_NOT_GRANTED, `lock ${printable(r.name)} is held by another client`, {
-    next: "holdfast locks shows the holder",
-  });
+  return (
+    grantWaitProblem(tx, "locks", ErrorCode.LOCK_NOT_GRANTED) ??
+    fail(ErrorCode.LOCK_NOT_GRANTED, `lock ${printable(r.name)} is held by another client`, {
+      next: "holdfast locks shows the holder",
+    })
+  );
 }
 
 function versionProblem(tx: Tx): Problem {
@@ -80,6 +89,7 @@ function addClaim(tx: Tx, asked: ClaimRecord): ClaimRow | v1.ICommandResult {
     );
   const claim = new ClaimRow(asked);
   const { r } = claim;
+  if (r.share === formerLockShare(store.cluster.r)) r.share = "";
   r.number = store.nextHandleNumber();
   r.token = 0;
   r.away = false;
@@ -90,7 +100,7 @@ function addClaim(tx: Tx, asked: ClaimRecord): ClaimRow | v1.ICommandResult {
   if (session?.principal !== r.principal || !sameBytes(session.clientGuid, r.clientGuid)) {
     r.sessionId = 0;
     r.clientGuid = EMPTY;
-  }
+  } else if (tx.has("claimNames")) r.clientName ||= session.clientName;
   store.namedLocks.add(claim);
   return claim;
 }
@@ -194,13 +204,7 @@ export function recallLock(tx: Tx, command: Decoded<v1.IRecallLock>): v1.IComman
     return fail(ErrorCode.NO_CHANGE, `that holder no longer has lock ${printable(name)}`);
   if (lock?.queue.length === 0) return fail(ErrorCode.NO_CHANGE, `lock ${printable(name)} has no waiter`);
   const how = `${force ? "revoked" : "recalled"}${requestedBy && ` by ${requestedBy}`}${reason && `: ${reason}`}`;
-  for (const claim of holders.sort((a, b) => a.r.number - b.r.number)) {
-    if (force ? claim.r.revoked : claim.r.recalled) continue;
-    claim.r.recalled = true;
-    claim.r.revoked = force;
-    tx.store.touch(claim);
-    tellOperators(tx, claim, EventKind.lockRecalled, `was ${how}`);
-  }
+  for (const claim of holders.sort((a, b) => a.r.number - b.r.number)) recallClaim(tx, claim, force, how);
   return {};
 }
 

@@ -3,6 +3,8 @@ import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { EventKind } from "../events.js";
+import { grantWaitProblem } from "../steps/grant-wait.js";
+import { addGroup } from "../steps/groups.js";
 import { endKeyTakeover, hasKeysWaiting, noteKeyTakeover } from "../steps/key-takeover.js";
 import { noteItem } from "../steps/operations.js";
 import {
@@ -35,6 +37,9 @@ export function registerNode(tx: Tx, command: Decoded<v1.IRegisterNode>): v1.ICo
   const incarnation = given.incarnation;
   if (tx.store.cluster.r.awaitsDate)
     return fail(ErrorCode.NOT_READY, "the restored cluster has yet to choose its fencing tokens");
+  // Only a server that is up gets a key, so this keeps every claim and every takeover waiting.
+  const early = given.foreign ? grantWaitProblem(tx, "keys") : null;
+  if (early !== null) return early;
   const there = tx.store.nodes.get(name);
   const taken = there && takenProblem(tx, there.r, given);
   if (taken) return taken;
@@ -120,9 +125,12 @@ function registerAgain(tx: Tx, node: NodeRow, given: v1.INodeRecord): v1.IComman
   update(tx, node, given);
   // The library learns that its program can be asked for keys at the first call of `own`.
   if (node.r.foreign && given.handsOverKeys && tx.has("keyLifetimes")) node.r.handsOverKeys = true;
+  if (node.r.foreign && given.leaving && tx.has("offeredKeys")) node.r.leaving = true;
   node.r.changedRevision = tx.revision;
   tx.store.touch(node);
-  return { node: { ...node.r } };
+  if (!node.r.callsOnly || given.callsOnly) return { node: { ...node.r } };
+  node.r.callsOnly = false;
+  return adopt(tx, node);
 }
 
 function registerSuccessor(tx: Tx, node: NodeRow, given: v1.INodeRecord): v1.ICommandResult {
@@ -165,7 +173,10 @@ function nodeUp(tx: Tx, node: NodeRow, given: v1.INodeRecord): void {
   node.r.leaseMs = chooses || tx.has("registeredLeases") ? (given.leaseMs ?? 0) : 0;
   node.r.handsOverKeys = chooses && given.handsOverKeys === true;
   node.r.keySequence = 0;
+  node.r.leaving = false;
+  node.r.callsOnly = given.callsOnly === true && node.r.foreign && tx.has("keyEntries");
   node.r.certificate = tx.has("sharedCertificates") ? (given.certificate ?? "") : "";
+  if (node.r.certificate !== "") addGroup(tx, groupOf(node.r));
   node.r.dated = given.dated === true;
   node.r.status = v1.NodeStatus.NODE_UP;
   node.r.leaseEpoch = tx.has("leaseEpochs") ? tx.revision : 0;

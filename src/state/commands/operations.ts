@@ -2,9 +2,11 @@ import { type Decoded, orEmpty } from "../../wire/decoded.js";
 import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
+import { OUTAGE } from "../../wire/stored-texts.js";
 import { EventKind } from "../events.js";
 import { checkNode } from "../steps/fence.js";
 import { movesKeys } from "../rules/key-items.js";
+import { noteOutage } from "../steps/history.js";
 import { beginFailover } from "../steps/ownership.js";
 import { emitMeasured, notePause } from "../steps/pauses.js";
 import { thaw } from "../steps/thawing.js";
@@ -149,6 +151,7 @@ export function endOperation(tx: Tx, command: Decoded<v1.IEndOperation>): v1.ICo
 /** Fills in what was measured about a failover. Counts and ids are the state's own; zero and empty change nothing. */
 export function noteFailover(tx: Tx, command: Decoded<v1.INoteFailover>): v1.ICommandResult {
   const given = orEmpty(command.record, v1.FailoverRecord);
+  if (given.kind === OUTAGE && tx.has("outages")) return noteOutage(tx, given);
   const row = tx.store.failovers.get(given.id);
   if (row === undefined) return fail(ErrorCode.INVALID_ARGUMENT, `no failover ${given.id} is known`);
   const r = row.r;

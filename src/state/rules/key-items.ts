@@ -6,6 +6,8 @@ export interface KeyHead {
   readonly owner: string;
   readonly ownerIncarnation: number;
   readonly ownedRevision: number;
+  readonly placed: boolean;
+  readonly oneRequest: boolean;
 }
 
 /** Whether an item of an operation moves resume keys, and not a session. */

@@ -6,7 +6,7 @@ import type { NodeRow, OperationRow } from "../tables/records.js";
 import type { KeyRow } from "../tables/resume-keys.js";
 import type { Tx } from "../tx.js";
 import { moveKey } from "./key-rows.js";
-import { isPeerOf, keyCandidates, placeText } from "./placement.js";
+import { isPeerOf, keyCandidates, placeKey } from "./placement.js";
 
 /** The running operations that move keys, oldest first. Each has one item. */
 export function keyOperations({ operations }: Store): OperationRow[] {
@@ -31,8 +31,8 @@ export function transferOf(
   for (const operation of operations) {
     const [item = {}] = operation.r.items;
     if (owner === undefined || !isInItem(key, item)) continue;
-    const to = item.to ? store.nodes.get(item.to) : placeText(keyCandidates(store, owner), key.key);
-    if (to?.up && isPeerOf(to.r, owner.r)) return { operation, to };
+    const to = item.to ? store.nodes.get(item.to) : placeKey(keyCandidates(store, owner), key);
+    if (to?.up && !to.r.callsOnly && isPeerOf(to.r, owner.r)) return { operation, to };
   }
   return null;
 }

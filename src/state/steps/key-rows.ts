@@ -2,11 +2,13 @@
 import type { v1 } from "../../wire/index.js";
 import { EventKind } from "../events.js";
 import { EMPTY } from "../ids.js";
+import { mustPassOn } from "../rules/passing.js";
 import type { Store } from "../store.js";
 import type { NodeRow } from "../tables/records.js";
 import type { KeyRow } from "../tables/resume-keys.js";
 import type { Tx } from "../tx.js";
 import { dropEffect, tellOwner } from "./effect-rows.js";
+import { dropEntries } from "./key-entries.js";
 import { nextKeyEpoch, retireKeyEpoch } from "./tokens.js";
 
 /** The incarnation that owns the key has ended. */
@@ -29,6 +31,7 @@ function leaveOwner(tx: Tx, key: KeyRow): void {
 
 /** Gives a key to a node that is up, under a new epoch and with its unfinished effects. */
 export function moveKey(tx: Tx, key: KeyRow, to: NodeRow): void {
+  mustPassOn(tx, isOrphaned(tx.store, key));
   const { name, incarnation, keySequence } = to.r;
   const from = key.owner;
   const isOrdered = tx.has("orderedKeys");
@@ -42,6 +45,7 @@ export function moveKey(tx: Tx, key: KeyRow, to: NodeRow): void {
   key.sequence = keySequence;
   key.rejected = false;
   key.recalledBy = "";
+  key.removal = null;
   key.placed &&= name === from;
   tx.store.touch(key);
   for (const effect of tx.store.effects.ofKey(key.key)) {
@@ -54,9 +58,11 @@ export function moveKey(tx: Tx, key: KeyRow, to: NodeRow): void {
   for (const node of told) tx.emit(EventKind.keyMoved, node, text, { key: key.toRecord() });
 }
 
-/** Deletes a key with its state and its unfinished effects. */
+/** Deletes a key with its state, its entries and its unfinished effects. */
 export function removeKey(tx: Tx, key: KeyRow, kind: EventKind, text: string): void {
+  mustPassOn(tx, isOrphaned(tx.store, key));
   for (const effect of tx.store.effects.ofKey(key.key)) dropEffect(tx, effect);
+  dropEntries(tx, key);
   leaveOwner(tx, key);
   retireKeyEpoch(tx, key.epoch);
   tx.store.keys.remove(key);

@@ -4,13 +4,14 @@
  */
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
+import { grantWaitLeftMs } from "../rules/grant-wait.js";
 import type { Store } from "../store.js";
 import type { FailoverRow, NodeRow } from "../tables/records.js";
 import type { KeyRow } from "../tables/resume-keys.js";
 import type { Tx } from "../tx.js";
 import { countKey, keyOperations, transferKey, transferOf } from "./key-operations.js";
 import { isOrphaned, moveKey } from "./key-rows.js";
-import { keyCandidates, placeText } from "./placement.js";
+import { keyCandidates, placeKey } from "./placement.js";
 
 /** The keys that have an heir, or whose timeout has yet to start. Their order differs between members. */
 function* waitingKeys(store: Store, node: NodeRow): Generator<KeyRow> {
@@ -53,7 +54,7 @@ export function bequeath(tx: Tx, node: NodeRow, keys: readonly KeyRow[]): NodeRo
       .ofKey(key.key)
       .reduce((sum, { r }) => sum + r.description.length, key.state.length);
     const transfer = transferOf(store, operations, key);
-    const heir = node.up ? node : placeText(candidates, key.key);
+    const heir = node.up ? node : placeKey(candidates, key);
     if (transfer !== null) transferKey(tx, key, transfer);
     else if (heir === null) startTimeout(tx, key);
     else {
@@ -66,7 +67,7 @@ export function bequeath(tx: Tx, node: NodeRow, keys: readonly KeyRow[]): NodeRo
 
 function startTimeout(tx: Tx, key: KeyRow): void {
   if (key.timeoutMs === 0 || key.deadlineMs !== 0) return;
-  key.deadlineMs = tx.nowMs + key.timeoutMs;
+  key.deadlineMs = tx.nowMs + grantWaitLeftMs(tx.store.cluster.r, "keys", tx.nowMs) + key.timeoutMs;
   key.changedRevision = tx.revision;
   tx.store.deadlines.schedule(key, key.deadlineMs);
   // This puts it last among its owner's keys, so the next slice need not pass it.

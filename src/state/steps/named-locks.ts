@@ -4,11 +4,14 @@ import { limits } from "../../wire/limits.js";
 import type { LockName } from "../../wire/named-locks.js";
 import { EventKind } from "../events.js";
 import type { Id } from "../ids.js";
+import { mustPassOn } from "../rules/passing.js";
 import type { Store } from "../store.js";
 import type { HandleRecord } from "../tables/handle-row.js";
 import { type ClaimRow, EndedHolderRow, type NamedLock } from "../tables/named-locks.js";
+import type { ClusterRecord } from "../tables/records.js";
 import type { SessionRow } from "../tables/sessions.js";
 import type { Tx } from "../tx.js";
+import { supports } from "../versions.js";
 import { handleOfClaim, sessionOfClaim } from "./claim-records.js";
 import { isLockedByFile } from "./lock-files.js";
 
@@ -22,14 +25,34 @@ export function touchClaim(tx: Tx, claim: ClaimRow): void {
 /** Grants the lock to the first waiters, as far as it admits them. `asking`: the claim whose caller gets this command's result. */
 export function grantNext(tx: Tx, { share, name }: LockName, asking?: ClaimRow): void {
   const { namedLocks, cluster } = tx.store;
+  if (cluster.r.grantWait !== null) return;
   const lock = namedLocks.lockOf(share, name);
-  if (lock === undefined || nextOf(lock) === undefined || isLockedByFile(tx, share, name)) return;
+  const twin = twinOf(tx, share, name);
+  if (lock !== undefined && !twin?.holders.size) grantWaiters(tx, lock, asking);
+  if (twin !== undefined && !lock?.holders.size) grantWaiters(tx, twin, asking);
+}
+
+function grantWaiters(tx: Tx, lock: NamedLock, asking: ClaimRow | undefined): void {
+  const { namedLocks, cluster } = tx.store;
+  if (nextOf(lock) === undefined || isLockedByFile(tx, lock.share, lock.name)) return;
   for (let claim = nextOf(lock); claim !== undefined; claim = nextOf(lock)) {
     namedLocks.grantFirst(lock, tx.revision + cluster.r.tokenOffset);
     touchClaim(tx, claim);
-    tx.changedLocks.push(lock);
+    tx.changedLocks.push(claim.r);
     if (claim !== asking) tellWaiter(tx, claim, "a waiter has got its named lock");
   }
+}
+
+/** Claims from cluster version 14 may still have the former lock share in their name. They and the plain ones exclude each other. */
+function twinOf({ store }: Tx, share: string, name: string): NamedLock | undefined {
+  const former = formerLockShare(store.cluster.r);
+  if (former === "" || (share !== "" && share !== former)) return undefined;
+  return store.namedLocks.lockOf(share === "" ? former : "", name);
+}
+
+/** The share whose named locks are those with plain names, as they were at cluster version 13. Empty: there is none. */
+export function formerLockShare(cluster: ClusterRecord): string {
+  return supports(cluster, "formerLockShare") ? cluster.lockShare : "";
 }
 
 /** The first waiter, if the holders admit it. */
@@ -51,6 +74,7 @@ export function tellWaiter(tx: Tx, { r }: ClaimRow, text: string): void {
 }
 
 export function removeClaim(tx: Tx, claim: ClaimRow): void {
+  if (claim.r.token !== 0) mustPassOn(tx);
   tx.store.namedLocks.remove(claim);
   tx.store.drop(claim);
   if (claim.r.token !== 0) tx.changedLocks.push(claim.r);
@@ -77,7 +101,16 @@ export function takeAway(
   return handle;
 }
 
-export function tellOperators(tx: Tx, { r }: ClaimRow, kind: EventKind, what: string): HandleRecord {
+/** Asks a holder to release its lock. With `force` it is renewed no more, and keeps the lock until it releases it or times out. */
+export function recallClaim(tx: Tx, claim: ClaimRow, force: boolean, how: string): void {
+  if (force ? claim.r.revoked : claim.r.recalled) return;
+  claim.r.recalled = true;
+  claim.r.revoked = force;
+  tx.store.touch(claim);
+  tellOperators(tx, claim, EventKind.lockRecalled, `was ${how}`);
+}
+
+function tellOperators(tx: Tx, { r }: ClaimRow, kind: EventKind, what: string): HandleRecord {
   const handle = handleOfClaim(r, sessionOfClaim(tx.store, r));
   const { sessionId, id: handleId, share, path } = handle;
   tx.emit(kind, "", `lock ${share}:/${path} ${what}`, { sessionId, handleId, handle });

@@ -196,12 +196,15 @@ function recall(tx: Tx, caller: SessionRow, leases: readonly LeaseRow[]): Step {
     tx.store.touch(lease);
     notify(tx, lease, 0, true);
   }
-  const what = `the NFS delegation of ${first.r.share}:${first.r.path}`;
-  if (caller.r.clientRecord.length === 0) return { waitFor: `the return of ${what}` };
+  const file = `${first.r.share}:${first.r.path}`;
+  if (caller.r.clientRecord.length === 0) return { waitFor: `the return of the NFS delegation of ${file}` };
   const { recallWaitedMs } = first.r;
   const end = recallWaitedMs > 0 && { retryAfterMs: Math.max(1, limits.nfsRecallMs - recallWaitedMs) };
   return {
-    refuse: fail(ErrorCode.FILE_NOT_AVAILABLE, `${what} is being recalled`, { errno: "EWOULDBLOCK", ...end }),
+    refuse: fail(ErrorCode.FILE_NOT_AVAILABLE, `the NFS delegation of ${file} is being recalled`, {
+      errno: "EWOULDBLOCK",
+      ...end,
+    }),
   };
 }
 

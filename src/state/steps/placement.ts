@@ -1,9 +1,10 @@
-import { certificateOf, groupOf } from "../../wire/server-record.js";
+import { certificateOf, groupOf, usesKeysService } from "../../wire/server-record.js";
 import type { v1 } from "../../wire/index.js";
 import { hashNumber, hashText } from "../hash.js";
 import { rendezvous } from "../rules/rendezvous.js";
 import type { Store } from "../store.js";
 import type { NodeRow } from "../tables/records.js";
+import type { KeyRow } from "../tables/resume-keys.js";
 
 interface Candidate {
   readonly name: string;
@@ -34,7 +35,8 @@ export function isPeerOf(node: v1.INodeRecord, owner: v1.INodeRecord): boolean {
 /** Nodes that may take over the keys of a file server. */
 export function keyCandidates({ nodes }: Store, of: NodeRow): Candidate[] {
   return [...nodes.values()]
-    .filter((node) => node.up && isPeerOf(node.r, of.r) && !node.r.cordoned)
+    .filter((node) => node.up && isPeerOf(node.r, of.r))
+    .filter(({ r }) => !r.cordoned && !r.leaving && !r.callsOnly)
     .map(candidate);
 }
 
@@ -46,6 +48,12 @@ export function placeNumber(candidates: readonly Candidate[], number: number): N
 /** The node for a resume key or a handle. */
 export function placeText(candidates: readonly Candidate[], text: string): NodeRow | null {
   return rendezvous(hashText(text, KEY_SEED), candidates)?.node ?? null;
+}
+
+/** The heir of a resume key. One with an alarm goes to a server that rings it, if there is any. */
+export function placeKey(candidates: readonly Candidate[], { key, alarmMs }: KeyRow): NodeRow | null {
+  const ringing = alarmMs === 0 ? [] : candidates.filter(({ node }) => !usesKeysService(node.r));
+  return placeText(ringing.length > 0 ? ringing : candidates, key);
 }
 
 function candidate(node: NodeRow): Candidate {

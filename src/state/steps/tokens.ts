@@ -21,7 +21,7 @@ export function passFormerKeyEpochs(tx: Tx): void {
 }
 
 /**
- * After a recovery or a restore. Two clusters that were made of one copy share nothing but the date, so tokens go on from the
+ * At a founding, a recovery or a restore. Two clusters of one configuration or one copy share nothing but the date, so tokens go on from the
  * Unix time in microseconds, which grows faster than any cluster issues them. If the clock is behind the copy's own tokens,
  * they skip as far as the revisions have.
  */

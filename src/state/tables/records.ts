@@ -70,6 +70,19 @@ export class MemberRow extends Row {
   }
 }
 
+/** A group that owns the names below its own. */
+export class GroupRow extends Row {
+  constructor(readonly name: string) {
+    super();
+  }
+  diskKey(): Uint8Array {
+    return textKey(Kind.group, this.name);
+  }
+  encode(): Uint8Array {
+    return v1.GroupRecord.encode({ name: this.name }).finish();
+  }
+}
+
 /** A file node. */
 export class NodeRow extends Row {
   /** While its takeover is in progress: its sessions by id, and how far it came. Derived; null: not known. */

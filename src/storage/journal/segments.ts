@@ -10,6 +10,8 @@ import type { WriteThread } from "./write-thread.js";
 
 /** Linux caches what one write brings in one piece, and goes through all of that piece for each record in it. */
 const ZEROS = Buffer.alloc(64 * 1024);
+/** Each round of writes waits for a turn of the event loop, and with large records the journal waits for its next segment. */
+const ZEROS_AT_ONCE = 16;
 /** Between two attempts to get space: time for an operator to release space. */
 const SPACE_RETRY_MS = 250;
 /**
@@ -154,8 +156,7 @@ export class Segments {
     try {
       const draft = await call<number>((done) => files.open(path, "w", done));
       try {
-        for (let at = 0; at < bytes; at += ZEROS.length)
-          await this.#writeAll(draft, ZEROS.subarray(0, Math.min(ZEROS.length, bytes - at)), at);
+        await this.#fillWithZeros(draft, bytes);
         await call<void>((done) => files.fdatasync(draft, done)).catch(syncFailed);
       } finally {
         await this.#closeFile(draft);
@@ -166,6 +167,17 @@ export class Segments {
     } catch (error) {
       files.rmSync(path, { force: true });
       throw error;
+    }
+  }
+
+  /** No write is in progress when it ends, also after a failure, so the file may be closed. */
+  async #fillWithZeros(file: number, bytes: number): Promise<void> {
+    for (let at = 0; at < bytes; ) {
+      const writes: Promise<void>[] = [];
+      for (; at < bytes && writes.length < ZEROS_AT_ONCE; at += ZEROS.length)
+        writes.push(this.#writeAll(file, ZEROS.subarray(0, Math.min(ZEROS.length, bytes - at)), at));
+      await Promise.allSettled(writes);
+      await Promise.all(writes);
     }
   }
 

@@ -14,7 +14,7 @@ import { WITHIN_MS } from "../../lab/processes.js";
 import { TcpSmbClient } from "../../lab/smb.js";
 import { OPEN_DIRECTORY } from "../../protocols/smb/requests.js";
 import { SERVICE_ID } from "../../service-user.js";
-import { describeInSoak, seedOr } from "../../soak.js";
+import { repeats, seedOr } from "../../soak.js";
 import { until } from "../../until.js";
 import { script } from "../client.js";
 import { delegationCase } from "./delegations.js";
@@ -22,7 +22,7 @@ import { type Attempt, overGrpc, overSmb, overWebdav } from "./other-protocols.j
 
 const PROGRAM = ["python3", "-c", readFileSync(join(CHECKOUT, "test", "kernel", "nfs", "modes.py"), "utf8")];
 const SEED = seedOr(1);
-const SEQUENCES = 20;
+const SEQUENCES = repeats(2, 20);
 const STEPS = 400;
 
 /** Linux's own server, for the directory /old. Debian's configuration would make it ignore the groups of a request. */
@@ -58,8 +58,7 @@ function importFiles(lab: Lab, ...flags: string[]): Promise<string> {
   return lab.nodes[0].host.must([...lab.holdfast, ...words, "--apply", ...flags]);
 }
 
-// In CI, test/modes and protocols/nfs have these rules, with the tests' own client.
-describeInSoak("a share with modes, beside Linux itself", function () {
+describe("a share with modes, beside Linux itself", function () {
   this.timeout(1_800_000);
   let guest: Guest;
   let planted: Table;

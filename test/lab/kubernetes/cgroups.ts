@@ -40,6 +40,12 @@ export class Cgroup {
     return ["sh", "-ec", `${moves.join("; ")}; exec "$@"`, "sh", ...command];
   }
 
+  /** Stops all its processes, or lets them go on. Frozen processes cannot be killed. */
+  setFrozen(isFrozen: boolean): void {
+    const path = this.paths[HIERARCHIES.indexOf("freezer")] as string;
+    writeFileSync(join(path, "freezer.state"), isFrozen ? "FROZEN" : "THAWED");
+  }
+
   /** Its processes must have ended. */
   async remove(): Promise<void> {
     await succeed("/", "find", ...this.paths, "-type", "d", "-delete");

@@ -132,7 +132,24 @@ export class Kubernetes {
     }
   }
 
+  /** While `meanwhile` runs, nothing runs on that node, and no packet leaves it. */
+  async withDeadNode(name: string, meanwhile: () => Promise<void>): Promise<void> {
+    const [host, cgroup] = [
+      this.network.host(name),
+      this.cgroups[NODE_NAMES.findIndex((each) => each === name)],
+    ];
+    await host.cut();
+    cgroup?.setFrozen(true);
+    try {
+      await meanwhile();
+    } finally {
+      cgroup?.setFrozen(false);
+      await host.mend();
+    }
+  }
+
   async close(keepFiles = false): Promise<void> {
+    for (const cgroup of this.cgroups) cgroup.setFrozen(false);
     await this.network.close(keepFiles);
     for (const cgroup of this.cgroups.splice(0))
       await until("the cgroups are gone", WITHIN_MS, () => cgroup.remove().then(() => true), 500);

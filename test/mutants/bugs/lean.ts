@@ -46,7 +46,7 @@ export const LEAN_BUGS = {
     rule: "B8",
     breaks: "an append that was done gets FILE_CLOSED, because its handle has gone with its node",
     patches: [
-      ["client/call-book.js", "!call.uncertain || !mayLast", "true"],
+      ["client/connection/call-book.js", "!call.uncertain || !mayLast", "true"],
       [SERVE, "return orDoneBefore(core, call, request, error);", "throw error;"],
     ],
   },
@@ -136,7 +136,7 @@ export const LEAN_BUGS = {
     breaks: "a resolve that returns nothing counts as not done",
     patches: [
       [
-        "client/key-requests.js",
+        "client/keys/key-requests.js",
         "await this.resolve(stored.intent, context);",
         "(await this.resolve(stored.intent, context)) ?? NOT_DONE;",
       ],

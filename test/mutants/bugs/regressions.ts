@@ -42,7 +42,9 @@ export const REGRESSION_BUGS = {
   repeatUnmarked: {
     rule: "B5",
     breaks: "a call that a node rejected after it was done is sent again as a new one",
-    patches: [["client/call-book.js", "if (call.uncertain || call.repeated) context.replay = true;", ""]],
+    patches: [
+      ["client/connection/call-book.js", "if (call.uncertain || call.repeated) context.replay = true;", ""],
+    ],
   },
   resumeNeedsSpace: {
     rule: "B2",

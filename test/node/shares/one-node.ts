@@ -194,7 +194,7 @@ export class OneNode {
     return { status: response.statusCode ?? 0, body: await text(response) };
   }
 
-  private client(name: string): Client {
+  client(name: string): Client {
     const security = this.hasTls
       ? credentials.createSsl(this.pem("ca.crt"), this.pem(`${name}.key`), this.pem(`${name}.crt`))
       : credentials.createInsecure();

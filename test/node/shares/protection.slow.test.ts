@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, lstatSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { closing } from "../../../src/runtime/closing.js";
-import { MIGRATED } from "../../../src/vfs/inode-records.js";
+import { MIGRATED, writeInodeRecord } from "../../../src/vfs/inode-records.js";
 import { PosixVfs } from "../../../src/vfs/posix-vfs.js";
 import { markTree, readMarks } from "../../../src/vfs/shares/protection.js";
 import { access } from "../../../src/wire/access.js";
@@ -31,13 +31,10 @@ describe("a tree that knows how it is protected", () => {
   }
 
   async function addInodeRecord(path: string): Promise<void> {
-    await closing(
-      await PosixVfs.open(path, undefined, undefined, { isPortable: () => false }),
-      async (vfs) => {
-        await vfs.symlink("link", "target");
-        await vfs.setAttributes("link", { labels: { uid: 2001 } });
-      },
-    );
+    await closing(await PosixVfs.open(path), async (vfs) => {
+      await vfs.symlink("link", "target");
+      await writeInodeRecord(vfs, lstatSync(`${path}/link`, { bigint: true }), { uid: 2001 });
+    });
   }
 
   it("is withheld while its setting is gone or swapped, and the others go on", async () => {

@@ -58,18 +58,17 @@ describe("NFS client ids and their sessions, by RFC 8881", () => {
       await a.on(file.fh, ops.unlock(locked));
     });
 
-  it("a client from before cluster version 11 has one session, and gets its record after the upgrade", async () => {
+  it("a client from before cluster version 11 has no record, and gets one after the upgrade", async () => {
     const { world } = at;
-    world.keepsClientRecords = false;
+    const { coordinator } = world;
+    const apply = coordinator.apply.bind(coordinator);
+    coordinator.apply = (command, take) =>
+      apply(command.setClientRecord ? { advanceTime: {} } : command, take);
     const old = await world.mount("old");
-    const first = old.sessionId;
     await old.newSession(2);
-    // As release 0.2.0 reads it: the client id, the number, and the count of slots.
-    assert.deepEqual([old.sessionId.readUInt32BE(8), old.sessionId.readUInt32BE(12)], [2, 64]);
-    assert.equal((await old.send([ops.sequence(first, 0, 2)])).status, "BADSESSION");
     await world.failOver();
     await old.mkdir("before");
-    world.keepsClientRecords = true;
+    coordinator.apply = apply;
     await old.mkdir("after");
     await world.failOver();
     assert.equal((await old.alone(ops.exchangeId("old", 1)))[0].sequenceId, 3);

@@ -3,7 +3,7 @@ import { Attribute, readBitmap, writeBitmap } from "../../../src/protocols/nfs/a
 import { XdrReader, type XdrWriter } from "../../../src/protocols/nfs/wire/xdr.js";
 import { TestClient } from "../../filenode/world.js";
 import * as ops from "./operations.js";
-import { NfsWorld, useNfs } from "./world.js";
+import { useNfs } from "./world.js";
 
 const share = "demo";
 
@@ -69,13 +69,6 @@ describe("NFS: a repeated CREATE", () => {
     await a.put("f", "text", fh);
     assert.deepEqual([await a.list(), await a.list(await a.lookUp("moved"))], [["moved"], ["f"]]);
   });
-
-  it("is looked up by its name below cluster version 11", async () => {
-    const world = await NfsWorld.start(10);
-    const a = await world.mount("a");
-    a.loseNextResponse(() => world.failOver());
-    assert.deepEqual(await a.mkdir("new"), await a.lookUp("new"));
-  });
 });
 
 describe("NFS: time_create", () => {
@@ -138,11 +131,6 @@ describe("NFS: time_create", () => {
     world.rights = () => "read";
     assert.notEqual(await a.statusOn(fh, setattr(5n)), "OK");
     assert.notDeepEqual(await a.on(fh, created), [5n, NS]);
-  });
-
-  it("is not supported below cluster version 11", async () => {
-    const a = await (await NfsWorld.start(10)).mount("a");
-    assert.deepEqual([await a.statusOn(a.root, mkdir(5n)), await a.list()], ["NOTSUPP", []]);
   });
 });
 

@@ -3,6 +3,7 @@ import fc from "fast-check";
 import { readBitmap } from "../../../src/protocols/nfs/attributes.js";
 import type { XdrReader } from "../../../src/protocols/nfs/wire/xdr.js";
 import { access } from "../../../src/wire/access.js";
+import { NEWEST_LEVEL } from "../../../src/state/index.js";
 import { ErrorCode } from "../../../src/wire/errors.js";
 import { v1 } from "../../../src/wire/index.js";
 import { LeaseBit } from "../../../src/wire/lease-state.js";
@@ -119,14 +120,6 @@ describe("NFS delegations and the back channel", () => {
     "without a back channel": [ops.READ, () => (holder = at.a)],
     "at a node that has them turned off": [ops.READ, () => restartWithout()],
     "for reading, to an owner that writes too": [ops.READ, () => holder.on(fh, ops.open(null))],
-    "in a cluster of version 11": [
-      ops.READ,
-      async () => {
-        at.world = await NfsWorld.start(11);
-        holder = await mount("holder");
-        fh = await holder.put("f", "text");
-      },
-    ],
   };
   for (const [name, [mode, prepare]] of Object.entries(REFUSALS))
     it(`none is granted ${name}`, async () => {
@@ -451,6 +444,7 @@ describe("NFS delegations and the back channel", () => {
     await holder.on(fh, ops.close((await holder.on(fh, ops.open(null))).stateid));
     coordinator.apply = apply;
     assert.equal(leases()[0]?.state, LeaseBit.read | LeaseBit.write);
+    coordinator.apply({ raiseLevel: { level: NEWEST_LEVEL } });
     await pass(2_000);
     const [under = assert.fail("it is not recalled")] = callbacks.recalled;
     await pass(3 * limits.nfsRecallMs, holder);

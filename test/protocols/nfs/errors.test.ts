@@ -54,16 +54,6 @@ describe("NFS: an error of the storage", () => {
       assert.equal(await a.status(...operations), status);
     });
 
-  it("is stored without its errno below cluster version 11", async () => {
-    const world = await NfsWorld.start(10);
-    const a = await world.mount("a");
-    const operations = link(a, await a.create("f"));
-    reject(world, "link", "EMLINK");
-    assert.equal(await a.status(...operations), "MLINK");
-    a.loseNextResponse(() => world.failOver());
-    assert.equal(await a.status(...operations), "NOSPC");
-  });
-
   it("keeps its code over gRPC, and has a status over SMB and WebDAV", () => {
     const seen = ["EFBIG", "EMLINK", "EDQUOT", "ENAMETOOLONG"].map((errno) => {
       const sent = toServiceError(errorOf(errno)) as Parameters<typeof fromServiceError>[0];

@@ -6,7 +6,7 @@ import { guidOf, quiet, TestClient } from "../../filenode/world.js";
 import { must, namesIn, notifyRequest, OPEN_DIRECTORY } from "../smb/requests.js";
 import { client as smbClient } from "../smb/world.js";
 import * as ops from "./operations.js";
-import { NfsWorld, useNfs } from "./world.js";
+import { useNfs } from "./world.js";
 
 const [R, RH] = [1, 3];
 const lease = { key: new Uint8Array(16).fill(9), state: RH, version: 2 };
@@ -131,14 +131,5 @@ describe("NFS beside handles with SMB's rules that share deletion", () => {
   it("a handle that deletes its file on close stops renames", async () => {
     await other.openFile("d/f", { ...DELETING, deleteOnClose: true });
     assert.deepEqual([await move(), await replace()], ["FILE_OPEN", "FILE_OPEN"]);
-  });
-
-  it("any handle stops renames below cluster version 12, and keeps a removed name", async () => {
-    at.world = await NfsWorld.start(11);
-    at.a = await at.world.mount("a");
-    await plant();
-    await other.openFile("d/f", READING);
-    assert.deepEqual([await move(), await replace(), await remove()], ["FILE_OPEN", "FILE_OPEN", "OK"]);
-    assert.deepEqual(await at.a.list(d), ["f", "g"]);
   });
 });

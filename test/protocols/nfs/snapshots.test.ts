@@ -35,9 +35,9 @@ describe("snapshots over NFS", () => {
       return { ...wire, call: (record) => wire.send(record) };
     }, host).mount();
 
-  async function start(version?: number): Promise<void> {
+  async function start(): Promise<void> {
     world = new NfsWorld();
-    world.init(version);
+    world.init();
     world.export("demo", { modes: true, nfs: [{ from, squash: "none" }] });
     for (const name of ["n1", "n2"]) await world.boot(name, vfs, FEATURES);
     a = (await mount("a")).as(OWNER);
@@ -150,10 +150,5 @@ describe("snapshots over NFS", () => {
     assert.notEqual((await a.on(all, ops.getattr)).change, before.change);
     assert.deepEqual(await a.list(all), ["@GMT-2026.02.01-23.00.00"]);
     assert.equal(await a.statusOn(file, ops.getattr), "STALE");
-  });
-
-  it("are not served while a member would reject their filehandles", async () => {
-    await start(11);
-    assert.equal(await a.statusOn(a.root, ops.lookup(ALL)), "NOTSUPP");
   });
 });

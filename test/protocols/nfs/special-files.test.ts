@@ -3,7 +3,7 @@ import { FileType } from "../../../src/protocols/nfs/wire/opcodes.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import { UID } from "./client.js";
 import * as ops from "./operations.js";
-import { NfsWorld, useNfs } from "./world.js";
+import { useNfs } from "./world.js";
 
 describe("NFS: special files", () => {
   const at = useNfs();
@@ -35,11 +35,4 @@ describe("NFS: special files", () => {
       assert.deepEqual([await a.statusOn(a.root, create), await a.list()], ["NOSPC", []]);
     });
   }
-
-  it("below cluster version 11 there are links, but no FIFOs", async () => {
-    const a = await (await NfsWorld.start(10)).mount("a");
-    await a.on(a.root, ops.symlink("l", "f"));
-    assert.equal(await a.statusOn(a.root, ops.mknod("p", FileType.NF4FIFO)), "NOTSUPP");
-    assert.deepEqual(await a.list(), ["l"]);
-  });
 });

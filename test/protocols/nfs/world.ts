@@ -7,7 +7,6 @@ import type { NfsParts } from "../../../src/protocols/nfs/model.js";
 import { nfsServer } from "../../../src/protocols/nfs/server.js";
 import type { SmbServer } from "../../../src/protocols/smb/model.js";
 import type { AuditEntry } from "../../../src/runtime/audit.js";
-import { supports } from "../../../src/state/versions.js";
 import { memoryLog } from "../../../src/testing/memory-runtime.js";
 import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
 import { type MemoryFaults, MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
@@ -34,8 +33,6 @@ export class NfsWorld extends World {
   /** The node that has the virtual IP. */
   serving = "n1";
   clusterUid = "0".repeat(32);
-  /** False: as in a cluster of version 10. */
-  keepsClientRecords = true;
   /** Of the nodes that boot from now on. */
   delegates = true;
   /** The read barrier of all nodes. */
@@ -95,10 +92,6 @@ export class NfsWorld extends World {
       revision: () => this.revision,
       catchesUp: () => this.catchesUp(),
       isSoleWriter: (use, revision) => this.coordinator.state.isSoleWriter(use, revision),
-      keepsClientRecords: () =>
-        this.keepsClientRecords && supports(this.coordinator.state.cluster(), "clientRecords"),
-      keepsDelegations: () =>
-        this.keepsClientRecords && supports(this.coordinator.state.cluster(), "nfsDelegations"),
       state: () => this.coordinator.state,
       delegates: this.delegates,
       stateMs: limits.nfsStateMs,

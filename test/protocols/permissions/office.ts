@@ -187,8 +187,6 @@ export class Office {
       revision: () => coordinator.revision,
       catchesUp: async () => true,
       isSoleWriter: (use, revision) => coordinator.state.isSoleWriter(use, revision),
-      keepsClientRecords: () => true,
-      keepsDelegations: () => true,
       state: () => coordinator.state,
       delegates: true,
       stateMs: limits.nfsStateMs,

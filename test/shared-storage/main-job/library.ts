@@ -1,5 +1,5 @@
 import { connect, type Handle } from "../../../src/client/index.js";
-import type { ClientTls } from "../../../src/client/options.js";
+import type { ClientTls } from "../../../src/client/connection/options.js";
 import { CALL_MS, COUNTER_BYTES, countText, type Files, type JobClient, type Locked } from "./job.js";
 
 /** Past all content, so that the lock is only a signal. */

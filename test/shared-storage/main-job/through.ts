@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { connect, type Session } from "../../../src/client/index.js";
-import type { ClientTls } from "../../../src/client/options.js";
+import type { ClientTls } from "../../../src/client/connection/options.js";
 import type { Lab } from "../../lab/lab.js";
 import { CALL_MS, Job } from "./job.js";
 import { libraryClient } from "./library.js";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { AddressRow } from "../../../src/admin/virtual-ip.js";
-import type { ClientTls } from "../../../src/client/options.js";
+import type { ClientTls } from "../../../src/client/connection/options.js";
 import { ADDRESSES, PORTS, VIRTUAL_IPS } from "../../lab/addresses.js";
 import type { Host } from "../../lab/host.js";
 import { virtualIpsOf } from "../../lab/keepalived.js";

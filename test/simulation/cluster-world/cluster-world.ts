@@ -1,4 +1,4 @@
-import type { ClientNetwork } from "../../../src/client/transport-api.js";
+import type { ClientNetwork } from "../../../src/client/connection/transport-api.js";
 import type { StoreKind } from "../../../src/storage/index.js";
 import type { v1 } from "../../../src/wire/index.js";
 import { LockExclusion } from "../../../src/testing/checkers/index.js";

@@ -1,5 +1,5 @@
 import { type ClientOptions, connectOver, type Session } from "../../../src/client/index.js";
-import type { ClientNetwork } from "../../../src/client/transport-api.js";
+import type { ClientNetwork } from "../../../src/client/connection/transport-api.js";
 import { setCrashHook } from "../../../src/filenode/crash-points.js";
 import { CallsEnd } from "../../../src/testing/checkers/index.js";
 import { SimClock, SimProcess } from "../../../src/testing/sim/index.js";

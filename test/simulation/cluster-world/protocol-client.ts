@@ -1,4 +1,4 @@
-import type { ClientNetwork, ClientStream } from "../../../src/client/transport-api.js";
+import type { ClientNetwork, ClientStream } from "../../../src/client/connection/transport-api.js";
 import { ErrorCode } from "../../../src/wire/errors.js";
 import type { v1 } from "../../../src/wire/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";

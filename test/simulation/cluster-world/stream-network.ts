@@ -1,4 +1,8 @@
-import type { ClientNetwork, ClientStream, StreamEvents } from "../../../src/client/transport-api.js";
+import type {
+  ClientNetwork,
+  ClientStream,
+  StreamEvents,
+} from "../../../src/client/connection/transport-api.js";
 import type { FileChannel, FileNode } from "../../../src/filenode/api.js";
 import type { Witness } from "../../../src/coordinator/witness.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";

@@ -1,6 +1,7 @@
 import type { ReplicaNode } from "../../../src/replica/replica.js";
-import { clusterVersionOf, NEWEST_LEVEL, OLDEST_LEVEL } from "../../../src/state/index.js";
+import { clusterVersionOf, NEWEST_LEVEL } from "../../../src/state/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
+import { OLDEST_LEVEL } from "../../../src/wire/oldest-version.js";
 import type { ClusterNode } from "./cluster-node.js";
 import type { ClusterWorld } from "./cluster-world.js";
 

@@ -7,6 +7,7 @@ import {
 } from "../../../src/client/index.js";
 import { SimClock, SimProcess, Violation } from "../../../src/testing/sim/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
+import { FAULTS } from "./faults.js";
 import { counted } from "./library.js";
 import { LocksCaller } from "./named-lock-caller.js";
 import { note } from "./node.js";
@@ -59,6 +60,14 @@ export class Holders {
     world.follow(this.runUnary(new LocksCaller(world, world.sim.seeds.stream("Locks"))));
     world.follow(this.observe(FIRST_PLACE + 2));
     world.follow(this.recall());
+  }
+
+  /** A new leader begins every timeout again, so after an outage the cluster still has a lock that its holder has lost. */
+  disturb(): void {
+    const { world, prng } = this;
+    if (this.holding.size === 0 || !prng.chance(0.2)) return;
+    const forUs = prng.between(1, 4) * SECOND_US;
+    for (const node of world.nodes.slice(1)) FAULTS.pause(world, node, forUs);
   }
 
   /** Resolves with the next grant, once the observer has seen it or a later one. */
@@ -138,7 +147,9 @@ export class Holders {
     await world.pause(prng.below(fault === "none" ? SECOND_US : 5 * SECOND_US));
     harm(false);
     this.holding.delete(holding);
-    await lock.release();
+    // The advice at a loss is to stop, and to take the lock again.
+    if (!(lock.lost.aborted && world.sim.seeds.stream(`${name} is careless`).chance(0.5)))
+      await lock.release();
   }
 
   private async observe(place: number): Promise<void> {
@@ -168,6 +179,8 @@ export class Holders {
     const { world, prng } = this;
     for (;;) {
       await world.pause(prng.exponential(3 * SECOND_US));
+      // A lock that nobody works under has to pass on without this help.
+      if (this.holding.size === 0) continue;
       const { process, replica } = prng.pick(world.nodes);
       const recallLock = { name: "leader", token: this.lastToken, force: prng.chance(0.5) };
       process?.bind(() => void replica?.propose({ recallLock }))();

@@ -61,15 +61,23 @@ export class KeyNetwork implements ClientNetwork {
     return this.dial<v1.ICoordinatorRequest, v1.ICoordinatorResponse>(
       address,
       events,
-      (coordinator, send) => ({
-        onMessage: (request) => {
-          const { id, query, command } = copied<v1.ICoordinatorRequest>(v1.CoordinatorRequest, request);
-          const respond = (body: v1.ICoordinatorResponse) =>
-            send(copied<v1.ICoordinatorResponse>(v1.CoordinatorResponse, { id: id ?? 0, ...body }));
-          if (query) void coordinator.queryFor(ANONYMOUS, query).then((answer) => respond({ answer }));
-          else coordinator.executeWith(command ?? {}, undefined, (result) => respond({ result }));
-        },
-      }),
+      (coordinator, send) => {
+        const sender = { client: send, isGone: false };
+        return {
+          onMessage: (request) => {
+            const { id, query, command } = copied<v1.ICoordinatorRequest>(v1.CoordinatorRequest, request);
+            const respond = (body: v1.ICoordinatorResponse) =>
+              send(copied<v1.ICoordinatorResponse>(v1.CoordinatorResponse, { id: id ?? 0, ...body }));
+            if (query)
+              void coordinator
+                .queryFor(ANONYMOUS, query, undefined, sender)
+                .then((answer) => respond({ answer }));
+            else coordinator.executeWith(command ?? {}, undefined, (result) => respond({ result }), sender);
+          },
+          // A balancer may keep its connection to the node.
+          onClosed: () => void (sender.isGone = !this.isBehindBalancer),
+        };
+      },
     );
   }
 

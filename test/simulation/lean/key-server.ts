@@ -6,7 +6,7 @@ import {
   RequestFailed,
   ResumeKeys,
 } from "../../../src/client/index.js";
-import { resolveOptions } from "../../../src/client/options.js";
+import { resolveOptions } from "../../../src/client/connection/options.js";
 import { addressOf } from "../cluster-world/cluster-node.js";
 import { SimClock, SimProcess, Violation } from "../../../src/testing/sim/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
@@ -154,7 +154,9 @@ export class KeyServer {
   pay(key: string): Promise<true> {
     const intent = () => ({ receipt: `${this.name}.${++this.attempts}` });
     const effect = this.running?.resolve ?? (() => undefined);
-    return this.call((keys) => keys.once(key, { intent, effect, ttlMs: PAYMENT_TTL_MS }).then(() => true));
+    return this.call((keys) =>
+      keys.once(key, { intent, effect, fingerprint: null, ttlMs: PAYMENT_TTL_MS }).then(() => true),
+    );
   }
 
   private async effect(process: SimProcess, { request }: Intent, context: EffectContext): Promise<number> {

@@ -3,10 +3,10 @@ import { within } from "../../../src/runtime/wait.js";
 import { SimClock, SimProcess, Violation } from "../../../src/testing/sim/index.js";
 import type { Prng } from "../../../src/testing/sim/prng.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
-import { isUnavailable } from "../../../src/wire/grpc-errors.js";
 import type { v1 } from "../../../src/wire/index.js";
 import { SECOND_US } from "./outages.js";
 import type { LeanWorld } from "./world.js";
+import { isUnavailable } from "../unavailable.js";
 
 const PEER = { principal: "caller", address: "lean" };
 const ATTEMPTS = 4;

@@ -5,12 +5,15 @@ import { failureOf } from "../cluster-world/run-cluster.js";
 import { CALL_SITUATIONS } from "./calls.js";
 import { Clients } from "./clients.js";
 import { type Fault, FAULTS } from "./faults.js";
+import { flood, FLOOD_SITUATION, type FloodKind, FLOODS } from "./flood.js";
 import { KEY_SITUATIONS, KeyService } from "./key-service.js";
 import { hasHolders, Holders } from "./holders.js";
 import { LIBRARY_SITUATIONS } from "./library.js";
 import { type LeanNode, note } from "./node.js";
+import { hasObjects, OBJECT_SITUATIONS, Objects } from "./objects.js";
 import { forceTransfer, rebalance, replaceMember } from "./operator.js";
 import { SECOND_US } from "./outages.js";
+import { hasOwners, OWNER_SITUATIONS, Owners } from "./owners.js";
 import { RELIABLE } from "./streams.js";
 import type { UnwillingHolder } from "./unwilling-holder.js";
 import { LeanWorld } from "./world.js";
@@ -50,12 +53,17 @@ export const LEAN_SITUATIONS = [
   "session left an ill node after a forced transfer",
   "sessions handed over at a graceful stop",
   ...KEY_SITUATIONS,
+  ...OWNER_SITUATIONS,
+  ...OBJECT_SITUATIONS,
+  FLOOD_SITUATION,
 ];
 
 /** The course of one seed: faults that come and go, faults that last, and a cluster that has to be as good as new. */
 class LeanRun {
   /** Half of the seeds have file servers on resume keys. */
   private keys: KeyService | null = null;
+  private holders: Holders | null = null;
+  private owners: Owners | Objects | null = null;
   private unwillingHolder: UnwillingHolder | null = null;
 
   constructor(
@@ -84,12 +92,15 @@ class LeanRun {
     const ofKeys = world.sim.seeds.stream("keys");
     this.keys = ofKeys.chance(0.5) ? new KeyService(world, ofKeys) : null;
     this.keys?.start();
+    if (hasOwners(world.sim.seeds.seed)) this.owners = new Owners(world, world.sim.seeds.stream("owners"));
+    if (hasObjects(world.sim.seeds.seed)) this.owners = new Objects(world, world.sim.seeds.stream("objects"));
+    this.owners?.start();
     if (world.sim.seeds.stream("unwilling holder").chance(0.15)) {
       const started = clients.addUnwillingHolder().then((holder) => void (this.unwillingHolder = holder));
       await this.finish("start", "the unwilling holder still connects", started);
     }
     const ofHolders = world.sim.seeds.stream("holders");
-    const holders = this.withHolders ? new Holders(world, ofHolders) : null;
+    const holders = (this.holders = this.withHolders ? new Holders(world, ofHolders) : null);
     holders?.start();
     const replaced = prng.chance(0.2) ? replaceMember(world, prng) : Promise.resolve();
     world.follow(replaced);
@@ -105,8 +116,16 @@ class LeanRun {
     world.streams.faults = RELIABLE;
     await this.calm();
     this.keys?.check();
+    await this.owners?.check();
     if (holders) await this.finish("liveness", "no client gets the named lock", holders.progress());
     clients.names.check();
+    const ofFlood = world.sim.seeds.stream("flood");
+    if (world.sim.seeds.seed % 10 === 5) {
+      const kinds = Array.from({ length: ofFlood.between(1, 2) }, () =>
+        ofFlood.pick(Object.keys(FLOODS) as FloodKind[]),
+      );
+      await flood(world, ofFlood, kinds);
+    }
     await this.stopOne();
     for (const file of clients.files) file.check();
   }
@@ -141,6 +160,8 @@ class LeanRun {
       await world.pause(prng.exponential(0.7 * SECOND_US));
       rebalance(world, clients.sessionIds);
       this.keys?.disturb();
+      this.owners?.disturb();
+      this.holders?.disturb();
       await world.pause(prng.exponential(0.1 * SECOND_US));
     }
   }

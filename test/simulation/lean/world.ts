@@ -30,7 +30,7 @@ export class LeanWorld implements ClusterParts {
   readonly watchdogs: Watchdogs;
   readonly outages: Outages;
   readonly fences: Mounts;
-  private readonly checks = new ClusterChecks(this);
+  private checks = new ClusterChecks(this);
   private readonly outcomes = new Outcomes();
   private failure: unknown = null;
 
@@ -125,6 +125,11 @@ export class LeanWorld implements ClusterParts {
       return hasEnded || this.failure !== null;
     });
     if (this.failure !== null) throw this.failure;
+  }
+
+  /** After a restore or a recovery, terms and the epochs of sessions may repeat those of the lost part of the log. */
+  forgetHistory(): void {
+    this.checks = new ClusterChecks(this);
   }
 
   follow(task: Promise<unknown>): void {

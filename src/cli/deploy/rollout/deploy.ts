@@ -16,6 +16,7 @@ import { FENCE_KEYRING } from "../bundle.js";
 import { ClusterDirectory } from "../cluster-directory.js";
 import { type Identified, identify, type IdentityOptions } from "../identity.js";
 import { hearEachOther, KEEPALIVED_CONF, withPeersOf } from "../keepalived.js";
+import { rejectOlderNodes } from "../older-nodes.js";
 import { checkedConfigs, planWarnings } from "../plan-checks.js";
 import { type Plan, type PlannedHost, virtualAddresses } from "../plan.js";
 import { unfit } from "../this-host.js";
@@ -108,6 +109,7 @@ async function deployCluster(
     surveyed.push({ host, config, facts: await survey(shellOf(host.name), plan, host, config.data) });
   }
   const rows = await statusOf(context);
+  rejectOlderNodes(runningNodes(surveyed, rows));
   const { uid, members } = await identify(context, directory, plan, rows, options);
   const foreign = surveyed.find(({ facts }) => facts.isRunning && hasOtherCa(facts, directory));
   const listed = foreign && options.replaceCa ? await membersAt(shellOf(foreign.host.name)) : [];
@@ -254,6 +256,15 @@ async function apply(
     throw error;
   }
   await recognize();
+}
+
+/** The nodes that respond, also on hosts that `--host` leaves out, and those that run without a response. */
+function runningNodes(surveyed: readonly Surveyed[], rows: readonly StatusRow[]) {
+  const responding = rows.filter(({ error }) => error === null);
+  const silent = surveyed
+    .filter(({ host, facts }) => facts.isRunning && !responding.some(({ node }) => node === host.name))
+    .map(({ host, facts }) => ({ node: host.name, build: facts.build, level: null }));
+  return [...responding, ...silent];
 }
 
 const votersOf = (members: Identified["members"]): string[] =>

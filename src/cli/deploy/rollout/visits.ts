@@ -4,6 +4,7 @@ import { usageError } from "../../usage-error.js";
 import { ETC, FENCE_KEYRING, TLS } from "../bundle.js";
 import type { InstallPreview } from "../install.js";
 import { CONFIG } from "../installed-files.js";
+import { compareReleases } from "../older-nodes.js";
 import type { Plan, PlannedHost } from "../plan.js";
 import { unfit } from "../this-host.js";
 import type { DebianPackage, Facts } from "./survey.js";
@@ -185,8 +186,7 @@ function withOneKeepalived(visits: readonly Visit[]): Visit[] {
 /** Throws unless the host has this build, or apt can bring it. */
 function checkProgram({ host, facts }: Target, build: string): void {
   if (facts.build === build) return;
-  const releaseOf = (text: string) => text.replace(/[-+].*/, "");
-  if (releaseOf(facts.build).localeCompare(releaseOf(build), "en", { numeric: true }) > 0)
+  if (compareReleases(facts.build, build) > 0)
     throw unfit(
       `${host.name} has Holdfast ${facts.build}, and this program is the older ${build}`,
       "install the hosts' version here. To downgrade them, see docs/operating/upgrades.md",

@@ -1,0 +1,3 @@
+module holdfast.internal/go
+
+go 1.19
