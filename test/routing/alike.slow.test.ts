@@ -33,6 +33,12 @@ const SERVERS = {
   },
 };
 
+/** Node takes all frames of a burst before it emits their events, so a stream may have closed when its response is seen to begin. */
+const IN_BURSTS = {
+  "HTTP/1.1 in bursts": SERVERS["HTTP/1.1"],
+  "HTTP/2 in bursts": SERVERS["HTTP/2"],
+};
+
 let trial: Trial;
 /** Each test has exchanges of its own. */
 let tests = 0;
@@ -101,7 +107,7 @@ describe("an exchange through a peer is as at the owner", function () {
   beforeEach(() => void (group = new StandInGroup()));
   afterEach(() => group.close());
 
-  for (const [protocol, { create, isHttp2, tls }] of Object.entries(SERVERS))
+  for (const [protocol, { create, isHttp2, tls }] of Object.entries({ ...SERVERS, ...IN_BURSTS }))
     for (const [title, app] of Object.entries(APPS)) {
       // Express does not run on HTTP/2.
       if (isHttp2 && title === "under Express") continue;
@@ -112,12 +118,17 @@ describe("an exchange through a peer is as at the owner", function () {
         for (const name of ["owner", "peer"]) {
           // Half of the groups have TLS between their servers.
           const hasTls = title === "bare" || title === "under Fastify";
-          const { http, routes, port } = await group.join(
-            name,
-            create() as Server,
-            hasTls ? { tls: ofGroup } : {},
+          const front = create() as Server;
+          // Only a link over HTTP/1 hands a burst on in one piece.
+          const back = protocol in IN_BURSTS ? createServer({ maxHeaderSize }) : front;
+          const [port = 0, backPort = port] = await Promise.all(
+            [...new Set([front, back])].map((server) => group.listen(server)),
           );
-          await app(http, routes);
+          const { routes } = await group.join(name, back, {
+            ...(hasTls && { tls: ofGroup }),
+            ...(back !== front && { address: await group.inBursts(backPort) }),
+          });
+          for (const server of new Set([front, back])) await app(server, routes);
           ports.push(port);
         }
         const send = async (exchange: Exchange, port: number) => {

@@ -95,7 +95,9 @@ export class Trial {
       );
       this.handlerSaw["rawTrailers"] = request.rawTrailers;
     }
-    const parts = reply.parts.map((size) => (reply.isText ? "t".repeat(size) : bytesOf(size)));
+    // In HTTP/2 of Node.js 20, a string that follows an empty write is sent with other bytes, also without a router.
+    const sizes = reply.parts.filter((size) => size > 0 || !(isHttp2 && reply.isText));
+    const parts = sizes.map((size) => (reply.isText ? "t".repeat(size) : bytesOf(size)));
     for (const part of parts.slice(0, -1)) response.write(part);
     response.addTrailers(Object.fromEntries(reply.trailers));
     response.end(parts.at(-1) ?? "");

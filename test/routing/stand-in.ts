@@ -2,7 +2,13 @@
 import { generateKeyPairSync, X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { createServer, type Server } from "node:http";
-import type { AddressInfo, Server as NetServer, Socket } from "node:net";
+import {
+  type AddressInfo,
+  connect,
+  createServer as createNetServer,
+  type Server as NetServer,
+  type Socket,
+} from "node:net";
 import { caCertificate, leafCertificate } from "../../src/cli/certs/x509.js";
 import { processRuntime } from "../../src/client/index.js";
 import type { GroupServer, ServerParts } from "../../src/client/keys/key-server.js";
@@ -11,6 +17,8 @@ import { KeyRoutes } from "../../src/client/keys/routing/route.js";
 import type { HopOptions } from "../../src/client/keys/routing/route-options.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
+
+const BURST_MS = 10;
 
 /** What the router uses of a run. */
 export class StandInRun {
@@ -43,19 +51,17 @@ export class StandInGroup {
   readonly #watchers: (() => void)[] = [];
   #isOpen = true;
 
-  /** Starts a server, unless it listens already. `address` replaces the one at which it does. */
+  /** `address` replaces the one at which the server listens. */
   async join<Http extends NetServer = Server>(
     name: string,
     http: Http = createServer() as NetServer as Http,
     options: HopOptions = {},
   ) {
-    if (!http.listening) await once(http.listen(0, "127.0.0.1"), "listening");
-    const { port } = http.address() as AddressInfo;
+    const port = await this.listen(http);
     const { address = `127.0.0.1:${port}` } = options;
     const labels: Record<string, string> = {};
     const status = v1.NodeStatus.NODE_UP;
     this.records.push({ name, foreign: true, incarnation: 1, status, grpcAddress: address, labels });
-    this.closeLater(http);
     const runtime = processRuntime();
     const group = {
       name,
@@ -84,6 +90,29 @@ export class StandInGroup {
       () => {},
     );
     return { name, http, port, routes, labels };
+  }
+
+  /** Starts a server, unless it listens already, and ends it with the group. Returns its port. */
+  async listen(server: NetServer): Promise<number> {
+    this.closeLater(server);
+    if (!server.listening) await once(server.listen(0, "127.0.0.1"), "listening");
+    return (server.address() as AddressInfo).port;
+  }
+
+  /** Returns an address that leads to the port. Bytes arrive by it in bursts, as at a server that has been busy. */
+  async inBursts(port: number): Promise<string> {
+    const relay = (from: Socket, to: Socket) => {
+      const chunks: Buffer[] = [];
+      const flush = () => to.write(Buffer.concat(chunks.splice(0)));
+      from.on("data", (chunk: Buffer) => chunks.push(chunk) === 1 && setTimeout(flush, BURST_MS));
+      from.on("error", () => {}).on("close", () => setTimeout(() => to.end(), BURST_MS));
+    };
+    const proxy = createNetServer({ noDelay: true }, (near) => {
+      const far = connect({ port, host: "127.0.0.1", noDelay: true });
+      relay(near, far);
+      relay(far, near);
+    });
+    return `127.0.0.1:${await this.listen(proxy)}`;
   }
 
   declareDown(name: string): void {

@@ -143,7 +143,8 @@ export class Http2Relay extends Relay {
     stream.on("data", (chunk: Buffer) => client.writable && !client.write(chunk) && stream.pause());
     client.on("drain", () => stream.resume());
     stream.on("end", () => {
-      if (this.isFinished || this.#isAborted || stream.rstCode || stream.session?.destroyed !== false) return;
+      // The stream itself may be destroyed by now, if its whole response has come in one burst.
+      if (this.isFinished || this.#isAborted || stream.rstCode || this.#twin.session.destroyed) return;
       this.inOrder(() => {
         this.#isResponded = true;
         client.end();
