@@ -44,3 +44,25 @@ export async function within<T>(scheduler: Scheduler, ms: number, wait: Promise<
     timer?.cancel();
   }
 }
+
+/** Those who wait for the next event of one kind, each for a time of its own. */
+export class Waiters {
+  readonly #all = new Set<() => void>();
+
+  /** Resolves at the next `wake`, or after `ms`. */
+  wait(scheduler: Scheduler, ms: number): Promise<void> {
+    return new Promise((resolve) => {
+      const wake = () => {
+        timer.cancel();
+        this.#all.delete(wake);
+        resolve();
+      };
+      const timer = scheduler.after(ms, wake);
+      this.#all.add(wake);
+    });
+  }
+
+  wake(): void {
+    for (const wake of this.#all) wake();
+  }
+}

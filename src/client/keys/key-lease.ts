@@ -1,4 +1,5 @@
 import type { Runtime, Timer } from "../../runtime/api.js";
+import { Waiters } from "../../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { LeaseTerm, MEMBERS_EVERY_MS, serverMarginMs } from "../../wire/lease-term.js";
@@ -70,7 +71,7 @@ export class KeyLease {
   readonly #options: KeyLeaseOptions;
   readonly #term: LeaseTerm;
   readonly #coordinators = new Map<string, Coordinator>();
-  readonly #waiters = new Set<() => void>();
+  readonly #waiters = new Waiters();
   #timer: Timer | null = null;
   #dueAtMs = Infinity;
   #expiry: Timer | null = null;
@@ -125,7 +126,7 @@ export class KeyLease {
     this.#awaitExpiry(leftMs);
     if (leftMs <= 0) return this.#options.onExpired?.();
     if (before === "expired") this.#options.onReturned?.();
-    for (const wake of this.#waiters) wake();
+    this.#waiters.wake();
   }
 
   #awaitExpiry(leftMs: number): void {
@@ -152,15 +153,7 @@ export class KeyLease {
 
   /** Resolves when the lease is granted or has ended for good, or after `ms`. */
   changed(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      const wake = () => {
-        timer.cancel();
-        this.#waiters.delete(wake);
-        resolve();
-      };
-      const timer = this.#runtime.scheduler.after(ms, wake);
-      this.#waiters.add(wake);
-    });
+    return this.#waiters.wait(this.#runtime.scheduler, ms);
   }
 
   /** The cluster has ended this incarnation. */
@@ -177,7 +170,7 @@ export class KeyLease {
     this.#thread?.close();
     for (const coordinator of this.#coordinators.values()) coordinator.stream?.close();
     this.#coordinators.clear();
-    for (const wake of this.#waiters) wake();
+    this.#waiters.wake();
   }
 
   #tick(): void {

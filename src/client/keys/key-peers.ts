@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import type { Runtime } from "../../runtime/api.js";
-import { sleep } from "../../runtime/wait.js";
+import { sleep, Waiters } from "../../runtime/wait.js";
 import type { v1 } from "../../wire/index.js";
 import { LEAVING } from "../../wire/lease-term.js";
 import { usesKeysService } from "../../wire/server-record.js";
@@ -47,7 +47,7 @@ export class KeyPeers {
   readonly secret: string;
   readonly #byName = new Map<string, Peer>();
   readonly #bySecret = new Map<string, Peer>();
-  readonly #waiters = new Set<() => void>();
+  readonly #waiters = new Waiters();
   #reading = Promise.resolve(true);
   #nextRead: Promise<boolean> | null = null;
 
@@ -83,15 +83,7 @@ export class KeyPeers {
 
   /** Resolves when a server has gone down, or after `ms`. */
   changed(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      const wake = () => {
-        timer.cancel();
-        this.#waiters.delete(wake);
-        resolve();
-      };
-      const timer = this.runtime.scheduler.after(ms, wake);
-      this.#waiters.add(wake);
-    });
+    return this.#waiters.wait(this.runtime.scheduler, ms);
   }
 
   async #follow(): Promise<void> {
@@ -143,6 +135,6 @@ export class KeyPeers {
     peer.onDown?.();
     if (hasLeft && peer.isAwaited?.()) this.runtime.scheduler.after(AFTER_LEAVING_MS, () => peer.onGone?.());
     else peer.onGone?.();
-    for (const wake of this.#waiters) wake();
+    this.#waiters.wake();
   }
 }
