@@ -5,7 +5,7 @@ BASE_PORT ?= 7401
 NODE ?= node
 STORAGE ?= local
 
-.PHONY: help up demo lab lab-kubernetes hosts deb test test-slow test-soak build install lint format unit oracle sim mutants chaos figures bench bench-locks bench-files bench-clients bench-webdav bench-failover bench-peers bench-scale bench-nfs-scale bench-keys bench-load bench-routing bench-run bench-stores budget explore release record picture clean
+.PHONY: help up demo lab lab-kubernetes hosts deb test test-slow test-soak build install lint format unit oracle sim mutants chaos figures bench bench-locks bench-files bench-clients bench-webdav bench-failover bench-peers bench-scale bench-nfs-scale bench-keys bench-load bench-routing bench-run bench-stores budget explore release survey-bugs survey-seeds survey-figures record picture clean
 
 .DEFAULT_GOAL := help
 
@@ -126,8 +126,17 @@ budget: build ## count promises, trips and allocated bytes of each small-file op
 bench-stores: build ## measure the journal against RocksDB; ROUNDS=n DIR=directory
 	@ROUNDS="$(ROUNDS)" DIR="$(DIR)" $(NODE) dist/bench/stores.js
 
-release: build ## run the soak, measure the figures and record the fixtures, as root; goes on where it stopped; VERSION=X.Y.Z MINUTES=n AGAIN=figures|fixtures
+release: build ## run all parts of CI and the labs of what has changed, and record the fixtures, as root; goes on where it stopped; VERSION=X.Y.Z MINUTES=n AGAIN=fixtures
 	@$(NODE) dist/test/release/main.js "$(VERSION)" "$(AGAIN)" "$(MINUTES)"
+
+survey-bugs: build ## search for every planted bug, and record the commit, as root
+	@$(NODE) dist/test/release/survey-main.js bugs
+
+survey-seeds: build ## try new seeds for an hour, and record the commit, as root
+	@$(NODE) dist/test/release/survey-main.js seeds
+
+survey-figures: build ## measure every table of the manual, and record the commit, as root on an idle machine
+	@$(NODE) dist/test/release/survey-main.js figures
 
 record: build ## record the logs and files that a release writes, for the upgrade tests; RELEASE=commit ONLY=files|logs|host
 	@$(NODE) dist/test/upgrade/recorder/main.js "$(RELEASE)" "$(ONLY)"

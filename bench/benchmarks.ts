@@ -13,7 +13,6 @@ const part = (command: string, only: string, sections = [only]): Benchmark => ({
   settings: { ONLY: only },
 });
 
-/** Each release measures all of them. */
 export const BENCHMARKS: readonly Benchmark[] = [
   part("peers/main.js", "files,nfs,failover", ["peers-files", "peers-nfs", "peers-failover"]),
   { sections: ["peers-same-hosts"], command: "peers/main.js", settings: { ONLY: "same-hosts", KILLS: "1" } },

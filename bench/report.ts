@@ -19,7 +19,7 @@ export interface Machine {
 }
 
 /** What a build is made of. */
-const PRODUCT = ["src", "proto", "bin", "deploy", "package.json", "package-lock.json"];
+export const PRODUCT = ["src", "proto", "bin", "deploy", "package.json", "package-lock.json"];
 
 const git = (...args: string[]) => spawnSync("git", args, { encoding: "utf8" }).stdout?.trim() ?? "";
 

@@ -1,36 +1,20 @@
-/** `make release VERSION=X.Y.Z [MINUTES=n] [AGAIN=figures|fixtures]`: see "Making a release" in CONTRIBUTING.md. */
-import { execFileSync, spawnSync } from "node:child_process";
+/** `make release VERSION=X.Y.Z [MINUTES=n] [AGAIN=fixtures]`: see "Making a release" in CONTRIBUTING.md. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { hasUncommittedChanges } from "../../bench/report.js";
 import { build, version } from "../../src/runtime/version.js";
 import { root } from "../runner/job.js";
-import { jobsOf, plan, soakingFiles, testFiles } from "../runner/plan.js";
-import { isRoot } from "../service-user.js";
+import { filesWithScenarios, plan, testFiles } from "../runner/plan.js";
+import { LATEST_RELEASE } from "../upgrade/release-program.js";
+import { changedSince, commitFor, reject, succeeds } from "./checkout.js";
+import { releaseJobs } from "./jobs.js";
 import { Progress } from "./progress.js";
-import { type Command, FIXTURES, linesLeft, release, repeat } from "./steps.js";
-import { objection } from "./time.js";
-
-/** Variables of the caller's shell or of `make` that would narrow a step, or fix its seeds. */
-const NOT_INHERITED = ["MAKEFLAGS", "ONLY", "MINUTES", "SEED", "SEEDS", "WORLD", "RUNS"];
-
-function reject(why: string): never {
-  console.error(why);
-  process.exit(2);
-}
-
-function succeeds([program, ...args]: Command): boolean {
-  console.log(`\n$ ${[program, ...args].join(" ")}`);
-  const inherited = Object.entries(process.env).filter(([name]) => !NOT_INHERITED.includes(name));
-  const env = { ...Object.fromEntries(inherited), CI: "true" };
-  const { status, error } = spawnSync(program, args, { stdio: "inherit", env });
-  if (error) console.error(error.message);
-  return status === 0;
-}
+import { FIXTURES, linesLeft, objection, release, repeat } from "./steps.js";
+import { surveyLines, SURVEYS_FILE } from "./surveys.js";
+import { CALL_MINUTES } from "./time.js";
 
 const [wanted = "", again = "", minutes = ""] = process.argv.slice(2);
-if (!/^\d+\.\d+\.\d+$/.test(wanted) || !["", "figures", FIXTURES].includes(again))
-  reject("usage: make release VERSION=X.Y.Z [MINUTES=n] [AGAIN=figures|fixtures]");
+if (!/^\d+\.\d+\.\d+$/.test(wanted) || !["", FIXTURES].includes(again))
+  reject("usage: make release VERSION=X.Y.Z [MINUTES=n] [AGAIN=fixtures]");
 if (minutes !== "" && !(Number(minutes) > 0))
   reject(`MINUTES=${minutes} is no positive number. Next: make release VERSION=${wanted} MINUTES=60`);
 if (wanted !== version)
@@ -39,25 +23,25 @@ if (/^## (.*)/m.exec(readFileSync("CHANGELOG.md", "utf8"))?.[1] !== wanted)
   reject(
     `CHANGELOG.md does not begin with the section "## ${wanted}". Next: write it, or choose a new version`,
   );
-if (hasUncommittedChanges()) reject("The product has uncommitted changes. Next: commit them");
-if (!isRoot) reject(`The labs need root. Next: sudo make release VERSION=${wanted}`);
+const commit = commitFor(`make release VERSION=${wanted}`);
 
 const progress = new Progress(join(".release", `${wanted}.json`));
 if (again !== "") repeat(again, progress);
-const commit = execFileSync("git", ["rev-parse", "--short=8", "HEAD"], { encoding: "utf8" }).trim();
 const files = testFiles(root);
-const candidate = { build, commit, soak: jobsOf("soak", plan(files), soakingFiles(root, files)) };
-const deadline = minutes === "" ? Infinity : Date.now() + Number(minutes) * 60_000;
+const jobs = releaseJobs(plan(files), filesWithScenarios(root, files), changedSince(LATEST_RELEASE));
+const candidate = { build, commit, jobs };
+const deadline = Date.now() + Number(minutes || CALL_MINUTES) * 60_000;
 
 console.log(linesLeft(candidate, progress).join("\n"));
 const outcome = release(candidate, progress, succeeds, deadline);
 console.log("");
-const tooLong = objection(candidate.soak, progress);
+const tooLong = objection(candidate, progress);
 if (tooLong !== null) console.error(tooLong);
 if (outcome.is === "complete") {
   console.log(
     `Build ${build} has passed. The fixtures are of commit ${progress.attempts()[FIXTURES]?.input}.`,
   );
+  console.log(surveyLines(build, new Progress(SURVEYS_FILE)).join("\n"));
   console.log(`Next: commit ${progress.file}, and go on with "Making a release" in CONTRIBUTING.md`);
 } else {
   const goOn = `go on with make release VERSION=${wanted}`;

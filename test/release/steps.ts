@@ -1,17 +1,17 @@
 /** The steps of a release, and which of them a later run repeats. */
-import { BENCHMARKS } from "../../bench/benchmarks.js";
 import { recordOf, ROOT } from "../compat/declarations.js";
 import type { Job } from "../runner/plan.js";
 import { recordingOf } from "../upgrade/recorded.js";
+import { onlyFor } from "./jobs.js";
 import type { Progress } from "./progress.js";
-import { fits, jobsLeft, minutesOf, soakLeft, stepOf, UNTIMED_SECONDS } from "./time.js";
+import { CALL_MINUTES, fits, jobsLeft, minutesOf, secondsOf, timesOf, UNTIMED_SECONDS } from "./time.js";
 
 /** What is to be released. */
 export interface Candidate {
   readonly build: string;
   readonly commit: string;
-  /** The jobs of its soak tier. */
-  readonly soak: readonly Job[];
+  /** See `releaseJobs`. */
+  readonly jobs: readonly Job[];
 }
 
 export type Command = readonly [program: string, ...args: string[]];
@@ -20,8 +20,7 @@ interface Step {
   readonly name: string;
   readonly commands: readonly Command[];
   readonly input?: string;
-  /** How long it takes, if it was never timed. */
-  readonly seconds?: number;
+  readonly seconds: number;
 }
 
 /** How a run has ended: at a step that has failed or does not fit, or with the complete release. */
@@ -30,46 +29,35 @@ export type Outcome =
   | { readonly is: "complete" };
 
 export const FIXTURES = "fixtures";
-const SOAK = "soak";
+const CALLS_MAX = 2;
+const LONGEST_NAMED = 5;
+const CI_SECONDS = 35 * 60;
+/** The runner's tiers in their order, each with the name of its step. */
+const TIERS = { slow: "the parts of CI", soak: "the labs" };
 
-/** The steps after the soak, in their order. */
+/** The steps after the jobs, in their order. */
 function stepsOf({ build, commit }: Candidate, progress: Progress): Step[] {
-  const attempts = progress.attempts();
-  const hasLateFix = Object.values(attempts).some((attempt) => attempt.build !== build);
-  // Their names have the build, so each further fix needs them again. The seeds come first, since they take less time and fail more often.
-  const seeds: Step = {
-    name: `new seeds for ${build}`,
-    commands: [["make", "test-soak", "MINUTES=20"]],
-    seconds: 20 * 60,
-  };
-  const ci: Step = { name: `CI of ${build}`, commands: [["env", "PART=all", ".ci/run"]], seconds: 75 * 60 };
-  const figures = BENCHMARKS.map(
-    ({ sections }): Step => ({
-      name: `figures ${sections.join(",")}`,
-      commands: [["make", "figures", `ONLY=${sections.join(",")}`]],
-    }),
-  );
+  const durations = progress.durations();
+  // Its name has the build, so each late fix needs it again.
+  const ci = `CI of ${build}`;
   const fixtures: Command[] = [
     ["make", "record", `RELEASE=${commit}`],
     [process.execPath, "dist/test/compat/record.js", commit, ROOT],
   ];
   return [
-    ...(hasLateFix ? [seeds] : []),
-    ci,
-    ...figures,
-    { name: FIXTURES, commands: fixtures, input: commit },
+    { name: ci, commands: [[".ci/run"]], seconds: durations.get(ci) ?? CI_SECONDS },
+    {
+      name: FIXTURES,
+      commands: fixtures,
+      input: commit,
+      seconds: durations.get(FIXTURES) ?? UNTIMED_SECONDS,
+    },
   ];
 }
 
-/** The steps that have not passed, each with the time that it is expected to take. */
 function stepsLeft(candidate: Candidate, progress: Progress): Step[] {
-  const [attempts, durations] = [progress.attempts(), progress.durations()];
-  return stepsOf(candidate, progress)
-    .filter(({ name }) => !attempts[name]?.passed)
-    .map((step) => {
-      const seconds = durations.get(step.name);
-      return seconds === undefined ? step : { ...step, seconds };
-    });
+  const attempts = progress.attempts();
+  return stepsOf(candidate, progress).filter(({ name }) => !attempts[name]?.passed);
 }
 
 /** Runs what has not passed yet, up to the first step that fails, or that would not end by the deadline. */
@@ -86,19 +74,14 @@ export function release(
       return { is: "failed", step: FIXTURES };
 
   // The runner records each job, and leaves out those that do not fit when their turn comes.
-  const durations = progress.durations();
-  const runner: Command = [
-    process.execPath,
-    "dist/test/runner/main.js",
-    SOAK,
-    progress.file,
-    String(deadline),
-  ];
-  const hasWork = jobsLeft(candidate.soak, progress).some((job) =>
-    fits(durations.get(stepOf(job)), deadline),
-  );
-  if (hasWork && !succeeds(runner)) return { is: "failed", step: SOAK };
-  if (jobsLeft(candidate.soak, progress).length > 0) return { is: "postponed", step: SOAK };
+  const timeOf = timesOf(progress);
+  for (const [tier, step] of Object.entries(TIERS)) {
+    const left = () => jobsLeft(candidate.jobs, progress).filter((job) => job.tier === tier);
+    const runner = [process.execPath, "dist/test/runner/main.js", tier, progress.file, String(deadline)];
+    const hasWork = left().some((job) => fits(timeOf(job), deadline));
+    if (hasWork && !succeeds(["env", `ONLY=${onlyFor(left())}`, ...runner])) return { is: "failed", step };
+    if (left().length > 0) return { is: "postponed", step };
+  }
 
   for (const { name, commands, input, seconds } of stepsLeft(candidate, progress)) {
     if (!fits(seconds, deadline)) return { is: "postponed", step: name };
@@ -113,17 +96,32 @@ export function release(
 
 /** The lines that say how much of the release is left. */
 export function linesLeft(candidate: Candidate, progress: Progress): string[] {
-  const untimed = `never timed; it starts while ${minutesOf(UNTIMED_SECONDS)} remain`;
-  return [
-    soakLeft(candidate.soak, progress),
-    ...stepsLeft(candidate, progress).map(
-      ({ name, seconds }) => `Left: ${name} (${seconds === undefined ? untimed : minutesOf(seconds)})`,
-    ),
-  ];
+  const jobs = Object.entries(TIERS).flatMap(([tier, step]) => {
+    const all = candidate.jobs.filter((job) => job.tier === tier);
+    const left = jobsLeft(all, progress);
+    const time = minutesOf(secondsOf(left, progress));
+    return left.length === 0 ? [] : `Left: ${step}, ${left.length} of ${all.length} jobs (${time})`;
+  });
+  const steps = stepsLeft(candidate, progress);
+  return [...jobs, ...steps.map(({ name, seconds }) => `Left: ${name} (${minutesOf(seconds)})`)];
 }
 
-/** Makes the next run repeat the steps whose names begin with `kind`. */
-export function repeat(kind: string, progress: Progress): void {
-  for (const [name, attempt] of Object.entries(progress.attempts()))
-    if (name.startsWith(kind)) progress.record(name, { ...attempt, passed: false });
+/** Null unless the whole release, with all that has passed, needs more calls than it may. */
+export function objection(candidate: Candidate, progress: Progress): string | null {
+  const steps = stepsOf(candidate, progress).reduce((sum, { seconds }) => sum + seconds, 0);
+  const seconds = secondsOf(candidate.jobs, progress) + steps;
+  if (seconds <= CALLS_MAX * CALL_MINUTES * 60) return null;
+  const timeOf = timesOf(progress);
+  const longest = candidate.jobs
+    .map((job) => ({ name: job.name, seconds: timeOf(job) ?? 0 }))
+    .sort((a, b) => b.seconds - a.seconds)
+    .slice(0, LONGEST_NAMED)
+    .map((job) => `${job.name} (${minutesOf(job.seconds)})`);
+  return `warning: the whole release takes ${minutesOf(seconds)}, and its limit is ${CALLS_MAX} calls of ${CALL_MINUTES} min. Next: shorten ${longest.join(", ")}`;
+}
+
+/** Makes the next call repeat a step. */
+export function repeat(step: string, progress: Progress): void {
+  const attempt = progress.attempts()[step];
+  if (attempt !== undefined) progress.record(step, { ...attempt, passed: false });
 }

@@ -6,7 +6,7 @@
 import { join } from "node:path";
 import { build } from "../../src/runtime/version.js";
 import { Progress } from "../release/progress.js";
-import { fits, stepOf } from "../release/time.js";
+import { fits, jobsLeft, stepOf, timesOf } from "../release/time.js";
 import { newSeed, seedOr } from "../soak.js";
 import { shareBuilds } from "./builds.js";
 import { type Result, root, runJob, tally } from "./job.js";
@@ -30,10 +30,16 @@ import {
 import { stopAll } from "./process.js";
 import { inOrder, runQueue, type Slot } from "./queue.js";
 import { commandOf, search, searchJobs, withSeed } from "./search.js";
-import { type Durations, keyOf, readDurations, type Timed, timeLines, writeDurations } from "./times.js";
+import {
+  COMMITTED_DURATIONS,
+  type Durations,
+  keyOf,
+  readDurations,
+  type Timed,
+  timeLines,
+  writeDurations,
+} from "./times.js";
 
-/** The first orders the queue and divides the parts. A run writes only the second, so both depend on the commit alone. */
-const COMMITTED_DURATIONS = join(root, "test", "runner", "durations.json");
 const MEASURED_DURATIONS = join(root, "dist", "durations.json");
 
 const tier = process.argv[2] === "slow" || process.argv[2] === "soak" ? process.argv[2] : "fast";
@@ -42,7 +48,7 @@ const only = process.env["ONLY"] ?? "";
 const minutes = tier === "soak" && process.env["MINUTES"] ? Number(process.env["MINUTES"]) : null;
 const progress = process.argv[3] ? new Progress(process.argv[3]) : null;
 const deadline = Number(process.argv[4] ?? Infinity);
-const inReleases = progress?.durations();
+const inReleases = progress && timesOf(progress);
 const files = testFiles(root);
 const all = plan(files);
 const results: Result[] = [];
@@ -81,10 +87,9 @@ async function chosenJobs(): Promise<Job[]> {
     }
     if (tier === "fast") return select(jobsOf(tier, all, []), only);
     if (tier === "slow") return select(inPart(jobsOf(tier, all, [])), only);
-    return select(jobsOf(tier, all, soakingFiles(root, files)), only).flatMap((job) => {
-      const last = progress?.attempts()[stepOf(job)];
-      return last?.passed ? [] : [withSeed(job, Number(last?.input ?? seedOr(newSeed())))];
-    });
+    return select(jobsOf(tier, all, soakingFiles(root, files)), only).map((job) =>
+      withSeed(job, Number(progress?.attempts()[stepOf(job)]?.input ?? seedOr(newSeed()))),
+    );
   } catch (error) {
     if (error instanceof UnknownArea || error instanceof UnknownPart) reject(error.message);
     throw error;
@@ -93,7 +98,7 @@ async function chosenJobs(): Promise<Job[]> {
 
 /** A job is printed whole when it ends, so that two do not mix their lines. */
 async function run(job: Job, slot: Slot): Promise<void> {
-  if (interrupted || !fits(inReleases?.get(stepOf(job)), deadline)) return;
+  if (interrupted || !fits(inReleases?.(job), deadline)) return;
   const began = performance.now();
   const result = await runJob(
     usesPackagedNode(job) ? { ...job, env: { ...packagedNode, ...job.env } } : job,
@@ -145,9 +150,9 @@ function recordDurations(): void {
 
 /** What orders the queue. Only releases keep the durations of the soak. */
 function knownDurations(chosen: readonly Job[]): Durations {
-  if (inReleases === undefined) return readDurations(COMMITTED_DURATIONS);
-  const timed = chosen.filter((job) => inReleases.has(stepOf(job)));
-  return Object.fromEntries(timed.map((job) => [keyOf(job), inReleases.get(stepOf(job)) ?? 0]));
+  if (inReleases === null) return readDurations(COMMITTED_DURATIONS);
+  const timed = chosen.filter((job) => inReleases(job) !== undefined);
+  return Object.fromEntries(timed.map((job) => [keyOf(job), inReleases(job) ?? 0]));
 }
 
 function printLeftOut(chosen: readonly Job[]): void {
@@ -170,7 +175,7 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"])
     stopAll("interrupted");
   });
 
-const jobs = await chosenJobs();
+const jobs = progress ? jobsLeft(await chosenJobs(), progress) : await chosenJobs();
 shareBuilds();
 const packagedNode = jobs.some(usesPackagedNode) ? await packagedNodeEnvironment() : {};
 const began = performance.now();

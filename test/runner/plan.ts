@@ -113,6 +113,10 @@ export function testFiles(root: string): string[] {
 /** The files that import test/soak.ts. */
 export const soakingFiles = (root: string, files: readonly string[]) => filesWith(/\/soak\.js"/, root, files);
 
+/** The files of the other tiers that have a scenario which only the soak runs. */
+export const filesWithScenarios = (root: string, files: readonly string[]) =>
+  filesWith(/^import .*\b(it|describe)InSoak\b/m, root, files);
+
 /** The files that do something else with another SEED. */
 export const seededFiles = (root: string, files: readonly string[]) =>
   filesWith(/^import .*\bseeds?Or\b/m, root, files);

@@ -1,9 +1,15 @@
 /** Where the time of a run went. */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
 import type { Job } from "./plan.js";
 
 /** The seconds that jobs have taken, by `keyOf`. */
 export type Durations = Readonly<Record<string, number>>;
+
+/** It orders the queue and divides the parts. No run writes it, so both depend on the commit alone. */
+export const COMMITTED_DURATIONS = fileURLToPath(
+  new URL("../../../test/runner/durations.json", import.meta.url),
+);
 
 export const keyOf = ({ tier, name }: Job) => `${tier} ${name}`;
 
