@@ -8,12 +8,13 @@ import { MIGRATED, OWNERS } from "../../src/vfs/inode-records.js";
 import { PosixVfs } from "../../src/vfs/posix-vfs.js";
 import { protectionDoubt } from "../../src/vfs/shares/protection.js";
 import { until } from "../until.js";
-import { run, TestCluster } from "../integration/cluster.js";
+import { bin, run, TestCluster } from "../integration/cluster.js";
 import { assertKeysGoOn, assertTokensFence, resumeGrants } from "./keys-and-tokens.js";
 import { Office, PORTABLE_TREES, shareDirectories } from "./office.js";
 import { expectedOf, type Plain, readCompressed, recordedReleases, recordingOf } from "./recorded.js";
 import { type Tree, writeTree } from "./tree.js";
 import { assertVersion14GoesOn } from "./version-14.js";
+import { assertVersion15GoesOn, KEY_ENTRIES } from "./version-15.js";
 
 for (const commit of recordedReleases())
   describe(`a node with the snapshot, the users file and the share of release ${commit}`, function () {
@@ -86,4 +87,7 @@ for (const commit of recordedReleases())
     if (version14 === undefined) return;
     it("ends its named locks, and keeps the outcomes of once and its rejections", () =>
       assertVersion14GoesOn(present, nodes(), version14));
+    if (version < KEY_ENTRIES) return;
+    it("keeps entries, alarms, kept tasks, and the state and responses of an app", () =>
+      assertVersion15GoesOn(present, bin, nodes()));
   });

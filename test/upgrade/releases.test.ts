@@ -13,6 +13,7 @@ import { expectedOf, readCompressed, type RecordedLogs, recordedReleases, record
 import { LATEST_RELEASE } from "./release-program.js";
 import { type Tree, writeTree } from "./tree.js";
 import { assertHasVersion14, LOCKS_BY_NAME } from "./version-14.js";
+import { assertHasVersion15, KEY_ENTRIES } from "./version-15.js";
 
 describe("the latest release", () => {
   it("is recorded", () => assert.ok(recordedReleases().includes(LATEST_RELEASE)));
@@ -27,6 +28,7 @@ for (const commit of recordedReleases())
       assertLists(state, listed);
       if (version >= LOCKS_BY_NAME)
         assertHasVersion14(state, version14 ?? assert.fail("it was not recorded"));
+      if (version >= KEY_ENTRIES) assertHasVersion15(state);
     };
     let directory: string;
     beforeEach(() => {

@@ -6,29 +6,14 @@ import { askAny } from "../../src/admin/ask.js";
 import { planLockTransfer, recallLock } from "../../src/admin/lock-transfer.js";
 import { isAskedAgain } from "../../src/protocols/caller.js";
 import type { StateView } from "../../src/state/index.js";
-import { Tx } from "../../src/state/tx.js";
-import type { Feature } from "../../src/state/versions.js";
 import { ErrorCode, type HoldfastError } from "../../src/wire/errors.js";
 import { fromServiceError } from "../../src/wire/grpc-errors.js";
 import { v1 } from "../../src/wire/index.js";
 import { services } from "../../src/wire/services.js";
 import { until } from "../until.js";
-import { assertReplays } from "./logs.js";
-import type { LoggedRun } from "./recorded.js";
 import type { ClientLibrary } from "./work.js";
 
 export const LOCKS_BY_NAME = 14;
-const FEATURES: readonly Feature[] = [
-  "locksByName",
-  "operationDetails",
-  "storedRejections",
-  "attributesByPath",
-  "renamesAsOpens",
-  "jointRecalls",
-  "keyLifetimes",
-  "sharedCertificates",
-  "registeredLeases",
-];
 
 const CALL_MS = 60_000;
 /** The longest timeout, so that nothing ends while it is recorded or checked. */
@@ -208,24 +193,4 @@ export async function assertVersion14GoesOn(
     server.close();
     await session.close();
   }
-}
-
-/** The features of the version that a program could forget, and still replay these logs. */
-export function featuresNotIn(runs: readonly LoggedRun[]): Feature[] {
-  const prototype = Tx.prototype as { has: (this: Tx, feature: Feature) => boolean };
-  const { has } = prototype;
-  return FEATURES.filter((forgotten) => {
-    prototype.has = function (feature) {
-      return feature !== forgotten && has.call(this, feature);
-    };
-    try {
-      runs.forEach(assertReplays);
-      return true;
-    } catch (error) {
-      if (error instanceof assert.AssertionError) return false;
-      throw error;
-    } finally {
-      prototype.has = has;
-    }
-  });
 }

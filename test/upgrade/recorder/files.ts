@@ -13,6 +13,7 @@ import { type Expected, type Listed, type Plain, plain, recordingOf, writeCompre
 import { moduleOf } from "../release-program.js";
 import { readTree } from "../tree.js";
 import { leaveVersion14, LOCKS_BY_NAME } from "../version-14.js";
+import { KEY_ENTRIES, leaveVersion15 } from "../version-15.js";
 import { type ClientLibrary, Work } from "../work.js";
 
 const CALL_MS = 60_000;
@@ -29,12 +30,14 @@ export async function recordFiles(commit: string, program: string): Promise<void
   const cluster = await TestCluster.create(3, OPTIONS);
   const endpoints = cluster.nodes.map(({ grpc }) => grpc);
   const work = new Work(library, endpoints, "recorded");
+  const bin = join(program, "bin", "holdfast.js");
   const command: Command = (args, input = "") => {
-    const bin = [join(program, "bin", "holdfast.js"), "--endpoints", cluster.endpoints, "--timeout", "60s"];
-    return execFileSync(process.execPath, [...bin, ...args], { input, encoding: "utf8" });
+    const first = [bin, "--endpoints", cluster.endpoints, "--timeout", "60s"];
+    return execFileSync(process.execPath, [...first, ...args], { input, encoding: "utf8" });
   };
   let left: Awaited<ReturnType<typeof leaveKeysAndTokens>> | undefined;
   let named: Awaited<ReturnType<typeof leaveVersion14>> | undefined;
+  let endObjects: (() => void) | undefined;
   try {
     const office = await Office.of(cluster, version);
     const token = office.makeUsers(command);
@@ -62,6 +65,7 @@ export async function recordFiles(commit: string, program: string): Promise<void
     if (version >= ORDERED_KEYS) {
       left = await leaveKeysAndTokens(library, endpoints);
       if (version >= LOCKS_BY_NAME) named = await leaveVersion14(library, endpoints);
+      if (version >= KEY_ENTRIES) endObjects = await leaveVersion15(library, bin, endpoints);
       await leaveFence(cluster);
     }
 
@@ -90,6 +94,7 @@ export async function recordFiles(commit: string, program: string): Promise<void
     work.abandon();
     left?.server.close();
     named?.end();
+    endObjects?.();
     await cluster.destroy();
   }
 }

@@ -19,8 +19,8 @@ import {
   writeCompressed,
 } from "../recorded.js";
 import { moduleOf } from "../release-program.js";
-import { featuresNotIn, LOCKS_BY_NAME } from "../version-14.js";
 import { Cover, measureCoverage } from "./coverage.js";
+import { featuresNotIn } from "./features.js";
 import type { TappedLog } from "./tap.js";
 
 const TESTS = [
@@ -106,8 +106,7 @@ export async function recordLogs(commit: string, program: string): Promise<void>
   const proto = readFileSync(join(program, "proto", "holdfast", "v1", "state.proto"), "utf8");
   const commands = commandNames(proto);
   assert.deepEqual([...without(new Set(commands), commandsIn(runs))], [], "no test applies these commands");
-  if (state.NEWEST_LEVEL >= LOCKS_BY_NAME)
-    assert.deepEqual(featuresNotIn(runs), [], "no log depends on these features");
+  assert.deepEqual(featuresNotIn(runs, state.NEWEST_LEVEL), [], "no log depends on these features");
   writeCompressed(recordingOf(commit).logs, { commands, runs } satisfies RecordedLogs);
   console.log(
     `${runs.length} logs of ${tapped.length}, with ${runs.flatMap(({ entries }) => entries).length} entries`,

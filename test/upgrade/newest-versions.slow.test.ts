@@ -1,4 +1,4 @@
-/** The recorder runs only at a release. This runs its part for cluster version 14 on today's program, with a node in this process. */
+/** The recorder runs only at a release. This runs its part for the cluster versions 14 and 15 on today's program, with a node in this process. */
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
@@ -11,7 +11,7 @@ import { type RunningNode, startNode } from "../../src/node/node.js";
 import { restoreSnapshot } from "../../src/recovery/restore.js";
 import { loadSnapshot, openSnapshot } from "../../src/recovery/snapshot-file.js";
 import { NEWEST_LEVEL } from "../../src/state/index.js";
-import { TestCluster, until } from "../integration/cluster.js";
+import { bin, TestCluster, until } from "../integration/cluster.js";
 import {
   assertKeysGoOn,
   assertResolves,
@@ -20,10 +20,11 @@ import {
   resumeGrants,
 } from "./keys-and-tokens.js";
 import { assertHasVersion14, assertVersion14GoesOn, leaveVersion14 } from "./version-14.js";
+import { assertHasVersion15, assertVersion15GoesOn, leaveVersion15 } from "./version-15.js";
 
 const WITHIN_MS = 60_000;
 
-describe("the locks, keys and rejections that the recorder leaves in this program", function () {
+describe("the locks, keys, entries and rejections that the recorder leaves in this program", function () {
   this.timeout(240_000);
   let cluster: TestCluster;
   let node: RunningNode | undefined;
@@ -55,7 +56,7 @@ describe("the locks, keys and rejections that the recorder leaves in this progra
     await start();
     const { server, tokens } = await leaveKeysAndTokens(library, nodes);
     const { left, end } = await leaveVersion14(library, nodes);
-    ends.push(() => server.close(), end);
+    ends.push(() => server.close(), end, await leaveVersion15(library, bin, nodes));
     const file = join(cluster.folder, "snapshot");
     await fetchSnapshot(asked as unknown as CliContext, file, false);
     for (const each of ends.splice(0)) each();
@@ -63,6 +64,7 @@ describe("the locks, keys and rejections that the recorder leaves in this progra
 
     const state = await loadSnapshot(await openSnapshot(file));
     assertHasVersion14(state, left);
+    assertHasVersion15(state);
     await assertResolves(state);
     rmSync(join(cluster.node("n1").data, "db"), { recursive: true });
     await restoreSnapshot(await openSnapshot(file), loadConfig(sources), false);
@@ -71,5 +73,6 @@ describe("the locks, keys and rejections that the recorder leaves in this progra
     await assertKeysGoOn(library, nodes, tokens);
     await assertTokensFence(library, nodes, tokens);
     await assertVersion14GoesOn(library, nodes, left);
+    await assertVersion15GoesOn(library, bin, nodes);
   });
 });
