@@ -5,7 +5,7 @@ BASE_PORT ?= 7401
 NODE ?= node
 STORAGE ?= local
 
-.PHONY: help up demo lab lab-kubernetes hosts deb test test-slow test-soak build install lint format unit oracle sim mutants chaos figures bench bench-locks bench-files bench-clients bench-webdav bench-failover bench-peers bench-scale bench-nfs-scale bench-keys bench-load bench-routing bench-run bench-stores budget explore release survey-bugs survey-seeds survey-figures record picture clean
+.PHONY: help up demo lab lab-kubernetes hosts deb test test-slow test-soak build install lint format unit oracle sim mutants chaos figures bench bench-locks bench-files bench-clients bench-webdav bench-failover bench-peers bench-scale bench-nfs-scale bench-keys bench-load bench-routing bench-run bench-reference bench-stores budget explore release survey-bugs survey-seeds survey-figures record picture clean
 
 .DEFAULT_GOAL := help
 
@@ -122,6 +122,9 @@ bench-run: build ## measure holdfast run: pauses at failures, rates beside nginx
 
 budget: build ## count promises, trips and allocated bytes of each small-file operation; ARGS='--promises --bytes --calls'
 	@$(NODE) dist/bench/budget/main.js $(ARGS)
+
+bench-reference: build ## time the fixed job by which the figures of sizing scale to this machine
+	@$(NODE) dist/bench/reference.js
 
 bench-stores: build ## measure the journal against RocksDB; ROUNDS=n DIR=directory
 	@ROUNDS="$(ROUNDS)" DIR="$(DIR)" $(NODE) dist/bench/stores.js

@@ -1,6 +1,7 @@
 /**
  * `make figures`: runs every benchmark that the manual has a table of, one at a time on an idle machine, and writes the tables there.
- * Each names its build and machine. ONLY=section,... runs only the benchmarks of those sections.
+ * Each names its build, its machine and the time of the reference job.
+ * ONLY=section,... runs only the benchmarks of those sections.
  */
 import { spawnSync } from "node:child_process";
 import { cpus } from "node:os";
@@ -8,6 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { type Benchmark, BENCHMARKS } from "./benchmarks.js";
 import { PAGES, readSections, writeSection } from "./markdown.js";
+import { referenceText } from "./reference-job.js";
 import { hasUncommittedChanges, machine, machineText } from "./report.js";
 
 const NOT_MEASURED = "Not measured.";
@@ -34,6 +36,7 @@ async function untilIdle(): Promise<void> {
 
 async function measure({ sections, command, settings }: Benchmark): Promise<void> {
   await untilIdle();
+  const origin = `${machineText(machine())} ${await referenceText()}`;
   for (const section of sections) writeSection(section, NOT_MEASURED);
   const [file = "", ...args] = command.split(" ");
   const began = performance.now();
@@ -41,7 +44,7 @@ async function measure({ sections, command, settings }: Benchmark): Promise<void
   const { PATH, HOME, TMPDIR } = process.env;
   spawnSync(process.execPath, [fileURLToPath(new URL(file, import.meta.url)), ...args], {
     stdio: "inherit",
-    env: { PATH, HOME, TMPDIR, ...settings, HOLDFAST_FIGURES: machineText(machine()) },
+    env: { PATH, HOME, TMPDIR, ...settings, HOLDFAST_FIGURES: origin },
   });
   console.log(`== ${sections.join(", ")}: ${Math.round((performance.now() - began) / 1_000)} s`);
 }

@@ -1,0 +1,4 @@
+/** `make bench-reference` */
+import { referenceText } from "./reference-job.js";
+
+console.log(await referenceText());
