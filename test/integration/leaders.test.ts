@@ -119,7 +119,7 @@ describe("named locks in other languages", function () {
         await until(what, WITHIN_MS, () => lines.length >= expected.length).catch(() => {});
         assert.deepEqual(lines, expected, `${what}, not ${lines.join()}: ${errors}`);
       };
-      return { lines, says };
+      return { lines, says, errors: () => errors };
     }
 
     async function wayTo(nodes: readonly string[]): Promise<Way> {
@@ -198,7 +198,11 @@ describe("named locks in other languages", function () {
           https_proxy: `http://127.0.0.1:${proxy.port}`,
           JAVA_TOOL_OPTIONS: `-Dhttps.proxyHost=127.0.0.1 -Dhttps.proxyPort=${proxy.port} -Dhttp.nonProxyHosts=`,
         });
-        await until(`${language} dials`, WITHIN_MS, () => way.dials > 1 || proxy.dials > 0);
+        await until(
+          `${language} dials`,
+          WITHIN_MS,
+          () => way.dials > 1 || proxy.dials > 0 || assert.fail(`${way.dials} dials: ${holder.errors()}`),
+        );
         assert.deepEqual([holder.lines, proxy.dials], [[], 0]);
         cpSync(join(node.directory, "certs"), files, { recursive: true });
         await holder.says("held");

@@ -75,6 +75,8 @@ const ALONE = [
   "shared-storage/dead-host.slow",
   "kernel/failover.slow",
   "integration/flight-recorder",
+  // The library of 0.6.0 renews a lease of one second on the event loop of the test.
+  "integration/rolling-upgrade",
   // A commit that misses the next call by 10 ms makes promises of its own.
   "bench/budget.slow",
 ];
