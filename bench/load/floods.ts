@@ -40,6 +40,10 @@ export function flood(what: string, kind: FloodKind, count: number, servers = 1)
     });
 }
 
+/**
+ * The wait is that for a few slices of the takeover. With 32 keys in a slice in the place of 500, it is about a third as long, and
+ * the takeover, for which alarms and tasks wait, nearly three times as long.
+ */
 export const death: Part = (size) =>
   Rig.run(async (rig) => {
     const count = Math.ceil(100_000 * size);
