@@ -1,16 +1,16 @@
 import type { v1 } from "../wire/index.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
-import { type Response, askEach, within } from "../admin/ask.js";
+import { type Response, askEach, askFirst, within } from "../admin/ask.js";
 import type { CliContext } from "./context.js";
 
-/** Longest wait for a node to say to which cluster it belongs. */
+/** Longest wait for the other nodes to say to which cluster they belong, once one has said it. */
 const ASK_MS = 1_000;
 
 /** The cluster that a command has reached. */
 export interface Reached {
   /** Without the endpoints that lead to another cluster. */
   readonly context: CliContext;
-  /** For people: name and the beginning of the random id; empty when no node has answered. */
+  /** For people: name and the beginning of the random id. */
   readonly cluster: string;
 }
 
@@ -29,8 +29,11 @@ export function clusterLabel({ clusterId, clusterUid }: v1.INodeState): string {
  * out; where there is no "most", nothing is done. A node that knows no random id yet belongs to any.
  */
 export async function reach(context: CliContext): Promise<Reached> {
-  const responses = await askEach(within(context, ASK_MS), "GetStatus");
-  return chosen(context, responses);
+  // The first response has the whole timeout. Otherwise a slow cluster would be changed without this check.
+  const first = await askFirst(context, "GetStatus", {});
+  const endpoints = context.endpoints.filter((address) => address !== first.address);
+  const others = await askEach(within({ ...context, endpoints }, ASK_MS), "GetStatus");
+  return chosen(context, [first, ...others]);
 }
 
 /** The choice that `reach` makes by these answers. */

@@ -73,11 +73,7 @@ describe("removing the leader of real processes under load", function () {
 
     const { code, stdout, stderr } = await cluster.cli("members", "remove", gone);
     assert.equal(code, 0, stderr);
-    assert.match(
-      stdout,
-      new RegExp(`^${gone} removed in cluster local [^\\n]*\\. Next: stop it[^\\n]*\\n$`),
-      "one line, once",
-    );
+    assert.match(stdout, new RegExp(`^${gone} removed in cluster local [^\\n]*\\. Next: stop it[^\\n]*\\n$`));
     assert.equal(await members(), left.join());
     await until("one of those who are left leads", 60_000, async () => left.includes(await cluster.leader()));
 

@@ -156,11 +156,10 @@ function among(members: readonly v1.IMemberRecord[], name: string): v1.IMemberRe
 }
 
 function said({ context, cluster }: Reached, member: string, outcome: string, next: string): number {
-  const where = cluster === "" ? "" : ` in cluster ${cluster}`;
   printResponse(
     context,
     { kind: "MemberChange", member, outcome, next, cluster },
-    `${member} ${outcome}${where}${next === "" ? "" : `. Next: ${next}`}`,
+    `${member} ${outcome} in cluster ${cluster}${next === "" ? "" : `. Next: ${next}`}`,
   );
   return EXIT.ok;
 }
