@@ -377,11 +377,13 @@ export class CoordinatorLink {
   #expire(call: Waiting): void {
     const command = call.request.command !== undefined && call.request.command !== null;
     const open = command && (call.stage === "sent" || call.uncertain);
+    const isBehindOwn = call.stage === "queued" && this.#stream !== null;
     this.#takeOff(call, "over");
     const [code, what] = open
       ? [ErrorCode.OUTCOME_UNKNOWN, "it may or may not have happened"]
       : [ErrorCode.DEADLINE_EXCEEDED, "it was not done"];
-    const why = call.rejection === null ? "" : ` (last told: ${call.rejection.message})`;
+    const backlog = isBehindOwn ? " (it waited behind this server's other calls)" : "";
+    const why = call.rejection === null ? backlog : ` (last told: ${call.rejection.message})`;
     call.reject(new HoldfastError(code, `no response from a coordinator before the deadline${why}: ${what}`));
   }
 }
