@@ -58,6 +58,24 @@ export const death: Part = (size) =>
     return { "longest wait when a server with 100,000 keys dies": figure(await other.longestMs(), "ms") };
   });
 
+/** The takeover and the claims are small commands that make the nodes write large states again. */
+export const restart: Part = (size) =>
+  Rig.run(async (rig) => {
+    const count = Math.ceil(1_000 * size);
+    const start = () => rig.start("flooder", 0, "flood", "large", count);
+    const first = await start();
+    await first.begin();
+    await secondsUntil("all states are stored", async () => (await first.done()) >= count);
+    first.kill();
+    const other = await rig.start("bystander", 1);
+    await sleep(1_000);
+    await other.longestMs();
+    await start();
+    return {
+      "longest wait when a server claims 1,000 large keys again": figure(await other.longestMs(), "ms"),
+    };
+  });
+
 export const memory: Part = async (size) => {
   const label = "peak memory of a node with the heap of a 1 GiB container, whose keys fill its budget";
   if (size < 1) return { [label]: "" };

@@ -5,7 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { publish, table } from "../markdown.js";
-import { death, flood, memory } from "./floods.js";
+import { death, flood, memory, restart } from "./floods.js";
 import { pages, reads } from "./many-keys.js";
 import { deadOwner, idleSessions, outage } from "./waiting.js";
 
@@ -20,6 +20,7 @@ const PARTS: Record<string, Part> = {
   locks: flood("10,000 locks that are taken and released", "locks", 10_000),
   lists: flood("1,000 listings of 1,000 keys", "lists", 1_000),
   death,
+  restart,
   outage,
   "dead-owner": deadOwner,
   sessions: idleSessions,

@@ -29,6 +29,7 @@ import { SeenGroups } from "./seen-groups.js";
 import { respondToQuery } from "./state-queries.js";
 import { type Watch, WatchHub, type WatchSink } from "./watch-hub.js";
 import { type Condition, condition, ofNode } from "../wire/conditions.js";
+import { stateBytesOf } from "./state-bytes.js";
 
 /** How often departures, and the nodes that a snapshot has brought, are looked at. */
 const LOOK_MS = 600;
@@ -326,7 +327,8 @@ export class Coordinator {
           `the command has ${bytes.length} bytes; at most ${limits.commandBytesMax} are allowed`,
         ),
       });
-    this.replica.proposeEncoded(bytes, deadlineMs ?? this.defaultDeadline(), done, sender);
+    const load = bytes.length + stateBytesOf(command, this.replica.state);
+    this.replica.proposeEncoded(bytes, deadlineMs ?? this.defaultDeadline(), done, sender, load);
   }
 
   /** Rejects a node that would lose its lease again at once: its member was removed, or cannot follow the log. */

@@ -11,8 +11,11 @@ const LIGHT_WINDOWS = 12;
 export interface ClientCommand {
   readonly command: Uint8Array;
   readonly sender: Sender;
+  /** Its length, and the bytes of the state that it makes the members write or send. It counts with these in the window. */
+  readonly loadBytes: number;
 }
 
+/** What a command holds in memory. */
 const costOf = ({ command }: ClientCommand): number => command.length + limits.callOverheadBytes;
 
 /**
@@ -44,7 +47,8 @@ export class Admission<T extends ClientCommand> {
       return false;
     this.#held.set(client, held);
     this.#heldBytes += costOf(one);
-    const windows = held <= LIGHT_BYTES ? LIGHT_WINDOWS : this.#waiting.size === 0 ? 1 : 0;
+    const isLight = held <= LIGHT_BYTES && one.loadBytes <= LIGHT_BYTES;
+    const windows = isLight ? LIGHT_WINDOWS : this.#waiting.size === 0 ? 1 : 0;
     if (!hasQueue && this.#hasRoom(windows)) this.#admit(one);
     else this.#waiting.push(client, one);
     return true;
@@ -52,7 +56,7 @@ export class Admission<T extends ClientCommand> {
 
   leave(one: T): void {
     this.#inFlight--;
-    this.#inFlightBytes -= one.command.length;
+    this.#inFlightBytes -= one.loadBytes;
     this.#release(one);
     while (this.#waiting.size > 0 && this.#hasRoom(1)) this.#waiting.take(this.#admit);
   }
@@ -73,9 +77,9 @@ export class Admission<T extends ClientCommand> {
 
   readonly #admit = (one: T): number => {
     this.#inFlight++;
-    this.#inFlightBytes += one.command.length;
+    this.#inFlightBytes += one.loadBytes;
     this.enter(one);
-    return costOf(one);
+    return one.loadBytes + limits.callOverheadBytes;
   };
 
   #release(one: T): void {

@@ -36,12 +36,16 @@ export interface Replica {
    * errors (NO_QUORUM, DEADLINE_EXCEEDED, OUTCOME_UNKNOWN, STOPPING, OVERLOADED) are results with `error` set.
    */
   propose(command: v1.ICommand, options?: ProposeOptions): Promise<v1.ICommandResult>;
-  /** The same with the command already encoded, and a callback: the hot path of streams and unary calls. */
+  /**
+   * The same with the command already encoded, and a callback: the hot path of streams and unary calls. `loadBytes` is what the
+   * command counts in its sender's turns, by default its length.
+   */
   proposeEncoded(
     command: Uint8Array,
     deadlineMs: number,
     done: (result: v1.ICommandResult) => void,
     sender?: Sender,
+    loadBytes?: number,
   ): void;
   /** Resolves with a revision: the local state is at least as new as any write that was answered before the call. */
   readBarrier(deadlineMs?: number): Promise<Index>;

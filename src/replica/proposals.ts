@@ -19,6 +19,8 @@ export interface Proposal {
   readonly onlyInTerm: Term;
   /** Null: it is the cluster's own. */
   readonly sender: Sender | null;
+  /** See `ClientCommand.loadBytes`. */
+  readonly loadBytes: number;
   /** Term in which it was appended or forwarded; zero: neither, it cannot be in any log. */
   sentTerm: Term;
   /** When it was sent last, for repeats of a forward. */
@@ -70,6 +72,7 @@ export class ProposalBook {
     done: ProposalDone,
     onlyInTerm: Term = 0,
     sender: Sender | null = null,
+    loadBytes = command.length,
   ): boolean {
     const proposal: Proposal = {
       number: 0,
@@ -78,6 +81,7 @@ export class ProposalBook {
       done,
       onlyInTerm,
       sender,
+      loadBytes,
       sentTerm: 0,
       sentMs: 0,
       repeated: false,

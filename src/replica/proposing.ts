@@ -29,6 +29,7 @@ export function propose(
       deadlineMs,
       resolve,
       options?.sender,
+      undefined,
       options?.onlyInTerm,
     );
   });
@@ -40,11 +41,12 @@ export function proposeEncoded(
   deadlineMs: number,
   done: ProposalDone,
   sender?: Sender,
+  loadBytes?: number,
   onlyInTerm?: number,
 ): void {
   const { refusal, book } = member;
   if (refusal !== null) return done({ error: refusal });
-  if (!book.add(command, deadlineMs, done, onlyInTerm, sender)) {
+  if (!book.add(command, deadlineMs, done, onlyInTerm, sender, loadBytes)) {
     member.meter.count("proposals_overloaded");
     return done({ error: overloaded(member.config.name, book.size) });
   }

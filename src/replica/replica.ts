@@ -115,8 +115,14 @@ export class ReplicaNode implements Replica {
     return propose(this.member, command, options);
   }
 
-  proposeEncoded(command: Uint8Array, deadlineMs: number, done: ProposalDone, sender?: Sender): void {
-    proposeEncoded(this.member, command, deadlineMs, done, sender);
+  proposeEncoded(
+    command: Uint8Array,
+    deadlineMs: number,
+    done: ProposalDone,
+    sender?: Sender,
+    loadBytes?: number,
+  ): void {
+    proposeEncoded(this.member, command, deadlineMs, done, sender, loadBytes);
   }
 
   readBarrier(deadlineMs?: number): Promise<Index> {

@@ -323,6 +323,11 @@ export class View {
     return this.store.keys.byName.get(key)?.toRecord();
   }
 
+  /** Zero also if there is no such key. */
+  keyStateBytes(key: string): number {
+    return this.store.keys.byName.get(key)?.state.length ?? 0;
+  }
+
   /** The entries of a key from this name on, in the order of their names. */
   *entriesOfKey(
     key: string,

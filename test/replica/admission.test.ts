@@ -8,7 +8,7 @@ function admission() {
   const add = (client: unknown, bytes: number, count = 1) => {
     const command = new Uint8Array(bytes);
     return Array.from({ length: count }, () =>
-      gate.add({ command, sender: { client, isGone: false } }),
+      gate.add({ command, loadBytes: bytes, sender: { client, isGone: false } }),
     ).every(Boolean);
   };
   const commit = () => {

@@ -162,6 +162,7 @@ export function keyMachine(): StateMachine & { readonly applied: number } {
     key: (key) => keys.get(key),
     entriesOfKey: () => [],
     entryBytes: () => 0,
+    keyStateBytes: () => 0,
     keyHeads: () => [],
     keysInOrder: () => [],
     requestKeysOf: () => 0,

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import type { ClientNetwork } from "../../src/client/index.js";
 import { ErrorCode } from "../../src/wire/errors.js";
+import type { v1 } from "../../src/wire/index.js";
 import { limits } from "../../src/wire/limits.js";
 import { addressOf } from "./cluster-world/cluster-node.js";
 import { flood, type FloodKind, FLOODS, keyServerAt } from "./lean/flood.js";
@@ -47,6 +48,43 @@ describe("a flood", () => {
       const locks = await Promise.all(times(600, (i) => session.lock(`lock-${i}`)));
       assert.equal(most, 256);
       assert.ok(locks.every(({ lost }) => !lost.aborted));
+    }),
+  );
+
+  const onKey: Record<string, (key: string) => v1.ICommand> = {
+    claims: (key) => ({ claimKey: { key, node: "peer" } }),
+    updates: (key) => ({ updateKey: { key, node: "peer" } }),
+    "hand-overs": (key) => ({ handOverKey: { key, node: "peer" } }),
+    effects: (key) => ({ batch: { commands: [{ beginEffect: { effect: { key, owner: "peer" } } }] } }),
+  };
+  for (const [kind, commandOn] of Object.entries(onKey))
+    it(
+      `of ${kind} on keys with large states takes turns by the size of those`,
+      Stage.play(async (stage) => {
+        const { keys } = keyServerAt(stage.world, 1, { server: "owner" });
+        const names = times(20, (i) => `k${i}`);
+        for (const name of names) await keys.claim(name, new Uint8Array(limits.keyStateBytesMax));
+        const coordinator = stage.world.nodes[0]?.coordinator ?? assert.fail();
+        const ended: string[] = [];
+        const send = (client: string, command: v1.ICommand) =>
+          coordinator.executeWith(command, undefined, () => ended.push(client), { client, isGone: false });
+        for (const name of names) send("flood", commandOn(name));
+        send("other", commandOn("small"));
+        assert.equal(ended.length, 0, "all pass the gate");
+        await stage.until("all have their results", () => ended.length > names.length);
+        assert.equal(ended.indexOf("other"), limits.logWindowBytes / limits.keyStateBytesMax);
+      }),
+    );
+
+  it(
+    "is told that a call has waited behind its own backlog",
+    Stage.play(async (stage) => {
+      const { keys } = keyServerAt(stage.world, 1, { server: "s" });
+      await keys.register();
+      const large = new Uint8Array(limits.keyStateBytesMax);
+      const backlog = times(200, (i) => keys.claim(`k${i}`, large));
+      await assert.rejects(keys.claim("last", large, { deadlineMs: 1 }), /behind this server's other calls/);
+      await Promise.all(backlog);
     }),
   );
 

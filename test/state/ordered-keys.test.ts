@@ -242,7 +242,8 @@ describe("the many keys of a dead server", () => {
     const slice = limits.keyBytesPerEntry / state.length;
     for (let i = 0; i < 3 * slice; i++) world.ok(claim("s1", 0, { key: `k${i}`, state }));
     world.kill("s1");
-    assert.deepEqual([keysOf(world, "s2"), slices(world), keysOf(world, "s2")], [slice, 2, 3 * slice]);
+    const later = (2 * limits.keyBytesPerEntry) / limits.logWindowBytes;
+    assert.deepEqual([keysOf(world, "s2"), slices(world), keysOf(world, "s2")], [slice, later, 3 * slice]);
   });
 
   it("follow its next incarnation in slices", () => {

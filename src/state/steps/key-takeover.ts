@@ -96,11 +96,15 @@ export function endKeyTakeover(tx: Tx, node: NodeRow): void {
   tx.store.touch(node);
 }
 
-/** What the leader proposes as long as keys wait: one slice, however many servers have died. */
+/** What the leader proposes as long as keys wait: one slice, however many servers have died. It is no larger than a window. */
 export function keyTakeoverCommands(store: Store): v1.ICommand[] {
   const [node] = [...store.keyTakeovers].sort((a, b) => a.r.keyTakeoverId - b.r.keyTakeoverId);
   if (node === undefined) return [];
   const keys: string[] = [];
-  for (const { key } of waitingKeys(store, node)) if (keys.push(key) === limits.keysPerEntryMax) break;
+  let bytes = 0;
+  for (const { key, state } of waitingKeys(store, node)) {
+    bytes += state.length;
+    if (keys.push(key) === limits.keysPerEntryMax || bytes >= limits.logWindowBytes) break;
+  }
   return [{ moveKeys: { node: node.r.name, keys } }];
 }
