@@ -149,7 +149,7 @@ try {
     chosen.every((name) => names.includes(name)),
     `ONLY names some of ${names.join(", ")}`,
   );
-  const paragraphs = [[`Rounds: ${ROUNDS}. A cell with a range has the median before it.`]];
+  const paragraphs = [[`Rounds: ${ROUNDS}.`]];
   for (const [name, measure] of Object.entries(parts))
     if (chosen.includes(name)) paragraphs.push(await measure());
   if (paragraphs.length > 1) publish("keys", paragraphs);

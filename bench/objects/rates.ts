@@ -97,7 +97,7 @@ export async function objectRates(
       "by `fetch`, times etcd",
       "by `fetch`, times Redis",
     ];
-    return [[`Rounds: ${rounds}. Each cell has the median and the range.`], table(head, rows)];
+    return [[`Rounds: ${rounds}.`], table(head, rows)];
   } finally {
     direct.close();
     await Promise.all([onEtcd, onRedis, ours].map((group) => group.stop()));

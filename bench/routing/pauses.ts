@@ -155,7 +155,7 @@ export async function routePauses(directory: string, endpoints: string, rounds: 
       rows.push([name, ...[0, 1].map((i) => spread(pauses.map((each) => each[i] ?? Number.NaN)))]);
     }
     return [
-      [`Rounds: ${rounds}. Each cell has the median and the range.`],
+      [`Rounds: ${rounds}.`],
       table(["longest pause of an upload, ms", "client at a peer", "client at nginx"], rows),
       table(
         ["after a rolling restart with 300 keys", "ms"],

@@ -73,7 +73,7 @@ export async function runPauses(endpoints: string, rounds: number): Promise<stri
     }
   }
   return [
-    [`Rounds: ${rounds}. Each cell has the median and the range.`],
+    [`Rounds: ${rounds}.`],
     table(["pause of a client at a peer, ms", "with `--key`", "without, and with the app's start"], rows),
   ];
 }
