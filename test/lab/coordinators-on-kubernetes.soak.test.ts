@@ -61,6 +61,15 @@ describe("coordinators on Kubernetes, by the manual's commands", function () {
   const lives = (all: Pod[]) =>
     all.map(({ metadata, status }) => [metadata.uid, status.containerStatuses?.[0]?.restartCount]);
 
+  /** kubectl 1.34 can miss that a StatefulSet has replaced a pod, and then waits for ever for the new one to go. */
+  async function deletePod(name: string, flags = ""): Promise<void> {
+    const uid = await lab.must(`kubectl get pod ${name} -o jsonpath={.metadata.uid}`);
+    await lab.must(`kubectl delete pod ${name} --wait=false ${flags}`);
+    await eventually(`${name} has stopped`, async () =>
+      (await coordinators()).every(({ metadata }) => metadata.uid !== uid),
+    );
+  }
+
   /** Runs steps of the page. Each has to print what the page shows, but for its numbers. */
   async function follow(steps: ReturnType<typeof stepsOf>): Promise<void> {
     assert.ok(steps.length > 0);
@@ -187,7 +196,7 @@ describe("coordinators on Kubernetes, by the manual's commands", function () {
     for (const index of [0, 1, 2]) await kill(index, "node");
     assert.match(await lab.must("kubectl logs holdfast-0 -c watchdog"), /ended: [12] of 2 coordinators know/);
     await kill(0, "watchdog", "node");
-    await lab.must("kubectl delete pod holdfast-1 --force --grace-period=0");
+    await deletePod("holdfast-1", "--force --grace-period=0");
     await assertUnharmed();
   });
 
@@ -215,7 +224,8 @@ describe("coordinators on Kubernetes, by the manual's commands", function () {
 
   it("keeps them through helm upgrade while the first pod is down", async () => {
     const [first, ...rest] = await coordinators();
-    await lab.must(`kubectl cordon ${first?.spec.nodeName}; kubectl delete pod holdfast-0`);
+    await lab.must(`kubectl cordon ${first?.spec.nodeName}`);
+    await deletePod("holdfast-0");
     await lab.must(`${UPGRADE} --set config.logLevel=info`);
     await eventually("the last pod waits", async () =>
       (await lab.shell(holdfast("status", "holdfast-1"))).stderr.includes("STOP_DELAYED"),
@@ -264,7 +274,8 @@ describe("coordinators on Kubernetes, by the manual's commands", function () {
   });
 
   it("keeps them through a lost volume, which one command replaces", async () => {
-    await lab.must("kubectl delete pvc data-holdfast-2 --wait=false; kubectl delete pod holdfast-2");
+    await lab.must("kubectl delete pvc data-holdfast-2 --wait=false");
+    await deletePod("holdfast-2");
     await eventually("the pod names the command", async () =>
       (await lab.must("kubectl logs holdfast-2")).includes("holdfast members replace holdfast-2"),
     );

@@ -44,6 +44,16 @@ describe("the chart on Kubernetes' API server, with processes as pods, over IPv6
     lock = await session.lock("kept");
   }
 
+  /** kubectl 1.34 can miss that a StatefulSet has replaced a pod, and then waits for ever for the new one to go. */
+  async function replaceAll(): Promise<void> {
+    const before = await uids();
+    await api.shell("kubectl delete pods -l app.kubernetes.io/component=coordinator --wait=false");
+    await eventually(
+      "all pods have stopped",
+      async () => !(await uids()).some((uid) => before.includes(uid)),
+    );
+  }
+
   /** Begins a rollout while the first pod is down. The last one is deleted, and has to serve until the first is back. */
   async function rollWithPodDown(name: string, command: string): Promise<void> {
     kubelet.dead.add(`${name}-0`);
@@ -152,14 +162,14 @@ describe("the chart on Kubernetes' API server, with processes as pods, over IPv6
 
   it("brings up a cluster whose pods are all broken, with its hook", async () => {
     await api.shell(`${UPGRADE} --no-hooks --set=image=${MISSING_IMAGE}`);
-    const replaceAll = "kubectl delete pods -l app.kubernetes.io/component=coordinator";
     await eventually(
       "the last pod is replaced",
       async () => (await members())[2]?.spec.containers[0]?.image === MISSING_IMAGE,
     );
-    await api.shell(replaceAll);
+    await replaceAll();
     await untilReady(0);
-    await api.shell(`${UPGRADE} --set=image=holdfast:2,restore=false; ${replaceAll}`);
+    await api.shell(`${UPGRADE} --set=image=holdfast:2,restore=false`);
+    await replaceAll();
     await untilReady(3);
   });
 
