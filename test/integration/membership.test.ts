@@ -131,4 +131,14 @@ describe("membership of real processes", function () {
     await cluster.kill("n1");
     await cluster.untilReady(["n2", "n4"]);
   });
+
+  it("removes a member that is down before one whose vote that needs, in whatever order they are named", async () => {
+    await cluster.undisturbed(async () => {
+      const { code, stderr } = await cluster.cli("members", "remove", "--ignore-missing", "n2", "n1");
+      assert.equal(code, 0, stderr);
+    });
+    await until("n4 votes alone", 60_000, async () => {
+      return (await asked<{ member: string }>("n4", "members")).map(({ member }) => member).join() === "n4";
+    });
+  });
 });

@@ -90,11 +90,27 @@ export async function removeMembers(
   const isMember = (name: string) => members.some((member) => member.name === name);
   const chosen = [...new Set(ignoresMissing ? names.filter(isMember) : names)];
   // A wrong name stops the command before it has removed any.
-  for (const member of chosen.map((name) => among(members, name))) {
+  const left = new Set(chosen.map((name) => among(members, name)));
+  for (;;) {
+    const member = await nextToRemove(context, [...left]);
+    if (member === undefined) return EXIT.ok;
+    left.delete(member);
     await change(reached.context, "remove", member);
     said(reached, member.name ?? "", "removed", "stop it; the cluster no longer needs its data directory");
   }
-  return EXIT.ok;
+}
+
+/**
+ * Members that are down or are stopping go first, because their removal needs the votes of those that run. Each removal may let
+ * another member stop, so they are asked again each time.
+ */
+async function nextToRemove(
+  context: CliContext,
+  members: readonly v1.IMemberRecord[],
+): Promise<v1.IMemberRecord | undefined> {
+  const states = members.length > 1 ? await Promise.all(members.map((each) => stateOf(context, each))) : [];
+  const gone = states.findIndex((state) => state === null || state.departure === "goes");
+  return members[Math.max(gone, 0)];
 }
 
 /** `holdfast members replace`: a member that has lost its data gets a new id, which its node learns at its next start. */
@@ -102,10 +118,8 @@ export async function replaceMember(context: CliContext, name: string): Promise<
   const reached = await reach(context);
   const old = await byName(reached.context, name);
   // The leader judges too, but it does not hear a member that is cut off from it.
-  const timeoutMs = Math.min(context.timeoutMs, ALIVE_WITHIN_MS);
-  const node = await askOne(old.grpcAddress ?? "", "GetStatus", {}, timeoutMs).catch(() => null);
-  const isRunning = node?.name === name && node.raftId === old.raftId;
-  if (isRunning && old.awaitsVote)
+  const node = await stateOf(context, old);
+  if (node && old.awaitsVote)
     return said(
       reached,
       name,
@@ -113,7 +127,7 @@ export async function replaceMember(context: CliContext, name: string): Promise<
       "",
     );
   // A node without state does not know the cluster's random id.
-  if (isRunning && node.clusterUid !== "")
+  if (node && node.clusterUid !== "")
     throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, `${name} is alive, and has its data`, {
       next: "holdfast members list",
     });
@@ -125,6 +139,13 @@ export async function replaceMember(context: CliContext, name: string): Promise<
 }
 
 const ALIVE_WITHIN_MS = 2_000;
+
+/** What the member says of itself. Null if it does not respond, or another node does at its address. */
+async function stateOf(context: CliContext, { name, raftId, grpcAddress }: v1.IMemberRecord) {
+  const timeoutMs = Math.min(context.timeoutMs, ALIVE_WITHIN_MS);
+  const node = await askOne(grpcAddress ?? "", "GetStatus", {}, timeoutMs).catch(() => null);
+  return node !== null && node.name === name && node.raftId === raftId ? node : null;
+}
 
 async function change(context: CliContext, action: string, member: v1.IMemberRecord): Promise<void> {
   for (let round = 1; ; round++) {
