@@ -36,7 +36,7 @@ describe("a job of the test runner", function () {
 
   it("fails in CI for a suite that skips", async () => {
     const source = 'describe("a", () => { before(function () { this.skip(); }); it("b", () => {}); });';
-    assert.deepEqual((await run(source, true)).failed, ["a b: skipped, and CI=true forbids that"]);
+    assert.deepEqual((await run(source, true)).failed, ["a b: skipped, which CI=true and a release forbid"]);
   });
 
   it("lists what only the soak tier runs, which is no skip", async () => {

@@ -45,7 +45,7 @@ const compiled = (file: string) => resolve(root, "dist", "test", `${file}.test.j
 export async function runJob(job: Job, conditions: Conditions): Promise<Result> {
   const result = await (job.command ? runCommand(job, job.command, conditions) : runMocha(job, conditions));
   if (!conditions.strict || MAY_SKIP.includes(job.files[0] ?? "")) return result;
-  const forbidden = result.skipped.map((title) => `${title}: skipped, and CI=true forbids that`);
+  const forbidden = result.skipped.map((title) => `${title}: skipped, which CI=true and a release forbid`);
   return { ...result, failed: [...result.failed, ...forbidden], skipped: [] };
 }
 

@@ -43,10 +43,11 @@ import {
 const MEASURED_DURATIONS = join(root, "dist", "durations.json");
 
 const tier = process.argv[2] === "slow" || process.argv[2] === "soak" ? process.argv[2] : "fast";
-const strict = process.env["CI"] === "true";
 const only = process.env["ONLY"] ?? "";
 const minutes = tier === "soak" && process.env["MINUTES"] ? Number(process.env["MINUTES"]) : null;
 const progress = process.argv[3] ? new Progress(process.argv[3]) : null;
+/** A release would record a job that has skipped its tests as passed. */
+const strict = process.env["CI"] === "true" || progress !== null;
 const deadline = Number(process.argv[4] ?? Infinity);
 const inReleases = progress && timesOf(progress);
 const files = testFiles(root);
