@@ -11,6 +11,8 @@ import { SERVICE_ID } from "../service-user.js";
 import { until } from "../until.js";
 
 const EARLIER_KEY = "earlier";
+/** ceph-fuse reconnects at most once in 30 minutes, and counts the first of those from the machine's start. */
+const LONG_AFTER_BOOT = ["unshare", "--time", "--monotonic=3600", "--fork", "--kill-child"];
 
 /** The fence against a real Ceph that is not as by default. Its victims are further mounts, so the nodes go on. They change Ceph for good. */
 export function cephFenceCases(lab: () => Lab): void {
@@ -27,7 +29,16 @@ export function cephFenceCases(lab: () => Lab): void {
     const { client, directory } = lab();
     const path = join(directory, name);
     mkdirSync(path);
-    client.daemon(name, ["ceph-fuse", "-f", "--id", "n1", `--client_fs=${CEPH_FS}`, ...options, path]);
+    client.daemon(name, [
+      ...LONG_AFTER_BOOT,
+      "ceph-fuse",
+      "-f",
+      "--id",
+      "n1",
+      `--client_fs=${CEPH_FS}`,
+      ...options,
+      path,
+    ]);
     const write = () => client.run(["dd", "if=/dev/zero", `of=${path}/${name}`, "count=1", "conv=fsync"]);
     await until("it is mounted", WITHIN_MS, () => read(path, "ceph.client_id"));
     assert.equal((await write()).code, 0);
